@@ -50,7 +50,7 @@ export const RUN_MUTANTS: readonly Mutant[] = [
   ),
   inBank(
     'a send from SQL has no held receipt',
-    'durable/entity/outbox/inbox.ts',
+    'durable/entity/outbox/inbox-attempts.ts',
     'heldFor: send.isHeld &&',
     'heldFor: undefined &&',
     2,

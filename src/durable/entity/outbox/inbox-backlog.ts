@@ -2,21 +2,21 @@
  * Keeps a large backlog of sends from SQL in the table, for one entity on one host. A job that waits for a
  * slot takes heap and a further write, and a row takes neither.
  *
- * A method whose send has started a task with `perNode` is a *job method*. When a thousand jobs wait for its
- * slots, the table *holds back* its sends. The host then *resumes* them in the order of their numbers, and
- * only as fast as keeps its queue short, until none is left.
+ * **Holding back.** A method whose send has started a task with `perNode` is a *job method*. When
+ * `LONG_QUEUE` jobs wait for its slots, the table *holds back* its sends. The host then *resumes* them in the
+ * order of their numbers, and only as fast as keeps its queue short, until none is left.
  *
- * `inbox.ts` calls `plan` before each of its SQL *statements*, `took` after it, `ended` after each attempt,
- * and `renewed` at each renewal of the host's lease.
+ * **Order.** No message may overtake a held-back send to its key. So while `isOn`, the router lets each
+ * message wait at a *gate* of that key, which has nothing to do with the output gate. The next statement
+ * looks for the key's sends, and the gate opens when those are delivered. It also opens if a send or the
+ * statement fails, or if the key defers its reply to the send, because that reply may need the message.
  *
- * Meanwhile, the router lets each message to the entity wait at a *gate*, until the next statement has looked
- * for sends to its key, and those are delivered. The gate also opens if a send or the statement fails, or if
- * the key defers its reply to the send, because that reply may need the message.
+ * `inbox.ts` runs one SQL *statement* at a time. It calls `plan` before each one, `took` or `failed` after
+ * it, `ended` after each attempt, and `renewed` at each renewal of the host's lease.
  */
 import { addressOf, type Caller } from '../../../core/process/index.ts';
 import type { BacklogRequest, BacklogResult, TakenSend } from '../../storage/contract/inbox.ts';
 
-/** From this many waiting jobs on, the table holds a method's sends back. */
 const LONG_QUEUE = 1_000;
 /** Resumed sends fill the queue up to this length, when half of it is free. */
 const SHORT_QUEUE = 250;
@@ -24,6 +24,8 @@ const SHORT_QUEUE = 250;
 const LAST_SENDS = 50;
 /** The most gates for which one statement looks. */
 const GATES = 500;
+/** In a queue of this many shares, most keys would keep their heap for over ten seconds. */
+const SLOW_SHARES = 40;
 
 /** The slots of one task. */
 interface JobQueue {
@@ -45,7 +47,6 @@ interface BacklogLinks {
 class JobMethod {
   /** Empty after a restart, until the first sends are delivered. */
   readonly queues = new Set<JobQueue>();
-  /** Whether the table holds this method's sends back. */
   isHeld = false;
   /** The number of the last resumed send. Each renewal goes back to 0, for sends that were passed over. */
   after = 0;
@@ -59,7 +60,7 @@ class JobMethod {
     return waiting;
   }
 
-  /** The held-back sends get half of the slots. */
+  /** The held-back sends get half of the slots that were taken since the last renewal. */
   renewShare(): void {
     const served = [...this.queues].reduce((sum, queue) => sum + queue.served, 0);
     this.share = Math.ceil((served - this.#served) / 2);
@@ -78,7 +79,7 @@ interface Gate {
 const keyOf = ({ to }: TakenSend): string => addressOf(to).key;
 
 export class Backlog {
-  /** Whether messages must pass a gate. */
+  /** Whether messages must pass a gate. This is a cached field, because the router reads it for each call. */
   isOn = false;
   readonly #links: BacklogLinks;
   readonly #methods = new Map<string, JobMethod>();
@@ -152,8 +153,7 @@ export class Backlog {
     for (const method of this.#methods.values()) {
       method.after = 0;
       method.renewShare();
-      // Most of these keys would keep their heap for over ten seconds.
-      if (method.isHeld && method.waiting > Math.max(LONG_QUEUE / 2, 40 * method.share))
+      if (method.isHeld && method.waiting > Math.max(LONG_QUEUE / 2, SLOW_SHARES * method.share))
         for (const queue of method.queues) this.#links.stopWaiting(queue);
     }
     for (const gate of this.#gates.values()) gate.needsLook = true;
@@ -179,6 +179,7 @@ export class Backlog {
       const queues = [...method.queues];
       const isComing = (send: TakenSend): boolean =>
         send.method === name && !queues.some((queue) => queue.isQueued(keyOf(send)));
+      // The sends under way count too, because each may start a job.
       const jobs = method.waiting + running.filter(isComing).length;
       // Sends that hang are no jobs.
       method.isHeld ||= jobs >= LONG_QUEUE && method.waiting > 0;
@@ -198,6 +199,7 @@ export class Backlog {
     return { request, count };
   }
 
+  /** Returns the gates for which the next statement looks, after opening those with a deferred reply. */
   #awaited(running: readonly TakenSend[]): BacklogRequest['awaited'] {
     if (this.#gates.size === 0) return [];
     for (const send of running) {
@@ -217,6 +219,7 @@ export class Backlog {
       const method = this.#methods.get(name)!;
       const next = result.afters[at] ?? undefined;
       method.after = next ?? 0;
+      // Only a search from the start shows that no held-back send is left.
       if (next === undefined && after === 0 && !result.hasHeldBack) method.isHeld = false;
     }
     this.#update();
@@ -236,6 +239,7 @@ export class Backlog {
     if (this.#resumed.delete(send.id)) this.#update();
     const gate = this.#gates.get(key);
     if (gate === undefined) return;
+    // The gate stays closed only if the key may have further sends that go first.
     if (isDelivered && send.number < (gate.upTo ?? Infinity)) gate.needsLook = true;
     else this.#open(key);
   }

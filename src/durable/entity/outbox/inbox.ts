@@ -1,54 +1,36 @@
 /**
- * Delivers the sends of a database's inbox (`../../storage/contract/inbox.ts`), with the attempts and the
- * retry policy of an outbox. The table is the queue: a host has only the sends in memory that it attempts
- * now, at most one for each key.
+ * Takes the sends of a database's inbox (`../../storage/contract/inbox.ts`) for `inbox-attempts.ts`, and
+ * stores their outcomes. The table is the queue: a host has only the sends in memory that it attempts now, at
+ * most one for each key. `inbox-backlog.ts` leaves sends in the table while their jobs would only wait.
  *
  * A renewal of the lease names the entities that have due sends. The host then goes through the keys of each
  * such entity in *rounds*, and takes one send of each key in a round. So the backlog of one key delays no
- * other key. The statement that takes sends also stores the outcomes of earlier attempts. Each outcome
- * asks for another round, so a backlog needs no further renewal.
+ * other key. One SQL *statement* stores the outcomes of earlier attempts, and takes the next sends of the
+ * round. Each outcome asks for another round, so a backlog needs no further renewal.
  *
  * A row is deleted only after its receiver has committed it. After a crash, another host repeats the attempt,
- * and the receiver recognizes the idempotency key. The same makes it harmless if two hosts attempt one send
- * while its key moves. `inbox-trials.ts` stops a send that causes the crashes, `inbox-heap.ts` paces long
- * sends, and `inbox-backlog.ts` leaves sends in the table while their jobs would only wait.
+ * and the receiver recognizes the idempotency key. So two hosts may also attempt one send while its key
+ * moves.
  */
-import { ConnectionError, ExitError, LimitError, messageOf, ofCall } from '../../../core/errors.ts';
-import { contextFrom, inContext } from '../../../core/platform/call-context.ts';
+import { ConnectionError, messageOf } from '../../../core/errors.ts';
 import type { TimerHandle } from '../../../core/platform/clock.ts';
-import type { Heap } from '../../../core/platform/index.ts';
 import { atMost, delay } from '../../../core/platform/wait.ts';
-import {
-  addressOf,
-  type Caller,
-  type EntityAddress,
-  type ProcessSystem,
-} from '../../../core/process/index.ts';
-import { HEAP_FULL } from '../../../core/process/reasons.ts';
-import {
-  EVERY_HOST,
-  flawError,
-  type HeldMethod,
-  INBOX_TASK,
-  type InboxChange,
-  type InboxListener,
-  type InboxMarks,
-  type InboxTable,
-  type LongArgs,
-  type SendPlace,
-  type TakenSend,
+import { addressOf, type Caller, type EntityAddress } from '../../../core/process/index.ts';
+import type {
+  HeldMethod,
+  InboxChange,
+  InboxListener,
+  InboxMarks,
+  InboxTable,
+  SendPlace,
+  Take,
+  Taken,
+  TakenSend,
 } from '../../storage/contract/inbox.ts';
-import type { Message } from '../../storage/formats/messages.ts';
-import type { StoredSend } from '../../storage/formats/stored-sends.ts';
 import type { DeathWatch } from '../key/deaths/watch.ts';
-import { whyStuck } from '../key/deaths/work.ts';
-import { isOfLoad, waitInLine } from './backpressure.ts';
-import { callerOn, deliver, receiptIdOf } from './delivery.ts';
+import { callerOn, receiptIdOf } from './delivery.ts';
+import { type AttemptHost, InboxAttempts } from './inbox-attempts.ts';
 import type { Backlog } from './inbox-backlog.ts';
-import { InboxHeap } from './inbox-heap.ts';
-import { InboxTrials, workOf } from './inbox-trials.ts';
-import { afterFailure } from './message-changes.ts';
-import { mayBeCommitted } from './retry.ts';
 
 /** For each entity. Retries get only half of the attempts, so that they hold back no healthy receiver. */
 const MAX_ATTEMPTS = 1_000;
@@ -63,14 +45,10 @@ const QUESTIONS_MS = 100;
 /** How long a node that stops waits for its last outcomes to be stored. */
 const CLOSE_MS = 1_000;
 
-interface InboxHost {
-  readonly system: ProcessSystem;
+interface InboxHost extends AttemptHost {
   readonly isEnding: boolean;
-  readonly heap?: Heap | undefined;
   /** Tells whether the heap has room for another key. */
   readonly budget: { admits(nowMs: number): boolean };
-  /** Undefined if the node does not know the entity. */
-  isSingleton(entity: string): boolean | undefined;
   /** Releases the receipt of a send whose row is gone, if its key runs here. Any other key asks later. */
   sendEnded(to: EntityAddress, id: string): void;
 }
@@ -102,8 +80,7 @@ export class Inbox implements InboxListener {
   readonly #host: InboxHost;
   readonly #caller: Caller;
   readonly #watch: DeathWatch;
-  readonly #trials: InboxTrials;
-  readonly #heap: InboxHeap;
+  readonly #attempts: InboxAttempts;
   readonly #backlogs: ReadonlyMap<string, Backlog>;
   /** By entity, while it has work. */
   readonly #rounds = new Map<string, Rounds>();
@@ -128,8 +105,12 @@ export class Inbox implements InboxListener {
     this.#host = host;
     this.#caller = callerOn(host.system);
     this.#watch = watch;
-    this.#heap = new InboxHeap(host.heap);
-    this.#trials = new InboxTrials(watch, (marks) => this.#storeMarks(marks));
+    this.#attempts = new InboxAttempts(host, watch, {
+      caller: this.#caller,
+      closing: this.#closing.signal,
+      storeMarks: (marks) => this.#storeMarks(marks),
+      onHeapFull: () => this.#pauseUntilRoom(),
+    });
     this.#backlogs = backlogs;
     for (const [entity, backlog] of backlogs)
       backlog.connect(this.#caller, () => {
@@ -194,7 +175,7 @@ export class Inbox implements InboxListener {
         hasWork = false;
         for (const [entity, rounds] of [...this.#rounds])
           try {
-            if (!rounds.hasFailed && (await this.#exchange(entity, rounds))) hasWork = true;
+            if (!rounds.hasFailed && (await this.#runStatement(entity, rounds))) hasWork = true;
           } catch (error) {
             // Another entity may have got work during the statement.
             rounds.hasFailed = hasWork = true;
@@ -209,173 +190,74 @@ export class Inbox implements InboxListener {
     });
   }
 
-  /** Stores an entity's changes, and begins its next attempts. Returns false if there is nothing to do. */
-  async #exchange(entity: string, rounds: Rounds): Promise<boolean> {
-    // Attempts add to these two lists during the statement. So only what it has stored is removed below.
+  /** Returns false if the entity needs no statement now. */
+  async #runStatement(entity: string, rounds: Rounds): Promise<boolean> {
+    const take = this.#planStatement(entity, rounds);
+    if (take !== undefined) this.#afterStatement(rounds, take, await this.table.take(take));
+    return take !== undefined;
+  }
+
+  /** Returns undefined if there is nothing to store or take, and then forgets an entity without work. */
+  #planStatement(entity: string, rounds: Rounds): Take | undefined {
     const outcomes = [...rounds.outcomes];
     const marks = rounds.marks.map(([marks]) => marks);
     const ended = new Set(outcomes.map(([{ lane }]) => lane));
     const running = [...rounds.taken.values()].filter(({ lane }) => !ended.has(lane));
-    const bytes = running.reduce((left, send) => left - send.bytes, MAX_BYTES);
-    const isWanted = rounds.needsRound || rounds.after !== undefined;
-    const mayTake = this.delivers && this.#pause === undefined && bytes > 0;
+    const freeBytes = running.reduce((left, send) => left - send.bytes, MAX_BYTES);
+    const mayTake = this.delivers && this.#pause === undefined && freeBytes > 0;
     const room = mayTake ? Math.max(0, Math.min(BATCH, MAX_ATTEMPTS - running.length)) : 0;
-    const backlog = this.#backlogs.get(entity);
+    const hasRound = rounds.needsRound || rounds.after !== undefined;
+    // `plan` may let messages go on, which can set `isWoken` again.
     rounds.isWoken = false;
-    const plan = backlog?.plan(running, room) ?? { count: room };
-    const { request } = plan;
-    const count = isWanted ? plan.count : 0;
-    if (count === 0 && !hasChanges(rounds) && !request?.resumes.length && !request?.awaited.length) {
-      if (running.length === 0 && !rounds.isWoken && !(isWanted && this.delivers))
-        this.#rounds.delete(entity);
-      return false;
+    const plan = this.#backlogs.get(entity)?.plan(running, room) ?? { count: room };
+    const count = hasRound ? plan.count : 0;
+    if (
+      count === 0 &&
+      !hasChanges(rounds) &&
+      !plan.request?.resumes.length &&
+      !plan.request?.awaited.length
+    ) {
+      const hasWork = running.length > 0 || rounds.isWoken || (hasRound && this.delivers);
+      if (!hasWork) this.#rounds.delete(entity);
+      return undefined;
     }
-    if (count > 0 && rounds.after === undefined) rounds.needsRound = false;
-    const took = await this.table.take({
+    const beginsRound = count > 0 && rounds.after === undefined;
+    if (beginsRound) rounds.needsRound = false;
+    return {
       ...{ entity, outcomes, marks, count, after: rounds.after ?? '' },
-      bytes: Math.min(bytes, BATCH_BYTES),
+      bytes: Math.min(freeBytes, BATCH_BYTES),
       busy: running.map(({ lane }) => lane),
       retries: MAX_ATTEMPTS / 2 - running.filter(({ failures }) => failures).length,
       nowMs: this.#host.system.clock.wallMs(),
       isHeld: this.#host.system.router!.holdsReceipts,
       host: this.#watch.mark,
-      backlog: request,
-    });
-    if (count > 0) rounds.after = took.after;
-    rounds.outcomes.splice(0, outcomes.length);
-    for (const [{ lane, id }, next] of outcomes) {
+      backlog: plan.request,
+    };
+  }
+
+  #afterStatement(rounds: Rounds, take: Take, took: Taken): void {
+    if (take.count > 0) rounds.after = took.after;
+    // Attempts have added to `outcomes` and `marks` meanwhile. So remove only what the statement has stored.
+    for (const [{ lane, id }, next] of rounds.outcomes.splice(0, take.outcomes.length)) {
       if (next === undefined) this.#host.sendEnded(addressOf(rounds.taken.get(lane)!.to), receiptIdOf(id));
       rounds.taken.delete(lane);
     }
-    for (const [, onStored] of rounds.marks.splice(0, marks.length)) onStored();
-    if (request !== undefined) backlog!.took(request, took.backlog!, took.sends);
+    for (const [, onStored] of rounds.marks.splice(0, take.marks.length)) onStored();
+    if (take.backlog) this.#backlogs.get(take.entity)!.took(take.backlog, took.backlog!, took.sends);
     for (const send of took.sends)
       if (!this.#host.system.stopping) this.#begin(rounds, send);
       // The statement has marked a send that will not begin here.
       else if (send.marks === undefined) rounds.marks.push([{ ...send, marks: [] }, () => {}]);
-    return true;
   }
 
   #begin(rounds: Rounds, send: TakenSend): void {
     rounds.taken.set(send.lane, send);
-    if (send.longArgs === undefined) void this.#attempt(rounds, send);
-    else
-      void this.#heap.inTurn(send.longArgs, async () => {
-        if (!this.#host.system.stopping) await this.#attempt(rounds, send);
-      });
-  }
-
-  async #attempt(rounds: Rounds, send: TakenSend): Promise<void> {
-    let isDelivered = false;
-    try {
-      if (await this.#trials.begin(send)) {
-        await inContext(contextFrom(send.context), () => this.#deliver(send));
-        rounds.outcomes.push([send]);
-        this.#trials.succeeded(send);
-        isDelivered = true;
-      } else rounds.outcomes.push([send, this.#afterCrashes(send)]);
-    } catch (error) {
-      // The next host of the key repeats an attempt that the end of this node has interrupted.
-      if (this.#host.system.stopping) return;
-      const next = this.#afterFailure(send, error);
-      rounds.outcomes.push([send, next]);
-      const isRefused = next.stuck !== undefined && next.stuck.host === undefined;
-      // A refused send runs no more, and one without `sinceMs` has not reached its method.
-      if (isRefused || next.sinceMs === undefined) this.#trials.takeBack(send.id);
-    }
-    this.#backlogs.get(addressOf(send.to).entity)?.ended(send, isDelivered);
-    rounds.needsRound = true;
-    this.#work();
-  }
-
-  #deliver(send: TakenSend): Promise<unknown> {
-    const { system } = this.#host;
-    const caller = this.#caller;
-    const to = addressOf(send.to);
-    const isSingleton = this.#host.isSingleton(to.entity);
-    const wanted = isSingleton ? "is a singleton, so its key must be ''" : 'needs a key that is not empty';
-    const flaw = isSingleton === (to.key !== '') ? `${to.entity} ${wanted}` : send.flaw;
-    if (flaw !== undefined) throw flawError(flaw);
-    // A call would wait for a host until its timeout, and the tools would show nothing meanwhile.
-    if (system.router!.lacksHost(to))
-      throw ofCall(new ConnectionError(`no connected node has ${to.entity} in its option entities`), false);
-    const delivery = {
-      id: send.id,
-      sinceMs: send.sinceMs,
-      heldFor: send.isHeld && { sender: INBOX_TASK, row: send.number },
-    };
-    const message = send.longArgs === undefined ? send : this.#longMessage(send, send.longArgs);
-    return deliver(system, caller, message, delivery).catch((error: unknown) => {
-      if (!isOfLoad(error) || system.stopping) throw error;
-      return waitInLine(system, caller, message, { ...delivery, signal: this.#closing.signal }, error);
+    this.#attempts.begin(send, (next) => {
+      rounds.outcomes.push(next === undefined ? [send] : [send, next]);
+      this.#backlogs.get(addressOf(send.to).entity)?.ended(send, next === undefined);
+      rounds.needsRound = true;
+      this.#work();
     });
-  }
-
-  /** Each call reads the arguments anew, because a method may change them. */
-  #longMessage({ to, method }: TakenSend, args: LongArgs): Message {
-    const heap = this.#heap;
-    return {
-      to,
-      method,
-      get args() {
-        try {
-          return heap.read(args);
-        } catch (error) {
-          throw error instanceof LimitError ? ofCall(error, false) : error;
-        }
-      },
-    };
-  }
-
-  #afterFailure(send: TakenSend, error: unknown): StoredSend {
-    const { clock, logger } = this.#host.system;
-    const { to: key, method, isFirst } = send;
-    // Backpressure uses no retry. The send stays due.
-    if (error instanceof ExitError && error.reason === HEAP_FULL) {
-      const { sinceMs: _, ...untried } = send;
-      this.#pauseUntilRoom();
-      return mayBeCommitted(error, isFirst) ? send : untried;
-    }
-    const nowMs = clock.wallMs();
-    const host = this.#watch.mark;
-    let next = afterFailure(send, { error, isFirst, nowMs, host })!;
-    // Only another start of a node can have more heap.
-    if (error instanceof LimitError && error.limit === 'max-old-space-size') {
-      const { dueMs: _, ...failed } = next;
-      next = { ...failed, stuck: { atMs: nowMs, host } };
-    }
-    const subject = `the send of ${method} from SQL to ${key}`;
-    const fields = { key, per: `SQL ${method}`, thrown: error };
-    if (next.stuck === undefined) {
-      const line = `${subject} has failed in attempt ${next.failures}, and is retried: ${next.error}`;
-      logger.report('OUTBOX_MESSAGE_FAILED', line, fields);
-      return next;
-    }
-    const line = `${subject} is stuck, and holds back the later ones. \`beamish tasks\` can retry or drop it: ${next.error}`;
-    logger.report('OUTBOX_MESSAGE_STUCK', line, fields);
-    this.#countStuck(next);
-    return next;
-  }
-
-  /** The send keeps its idempotency key for a retry, because it may have committed. */
-  #afterCrashes(send: TakenSend): StoredSend {
-    const work = workOf(send);
-    const error = whyStuck(work, send.to);
-    const stuck = { atMs: this.#host.system.clock.wallMs(), host: EVERY_HOST };
-    const next = { ...send, failures: (send.failures ?? 0) + 1, error, stuck };
-    const line = `the send of ${send.method} from SQL to ${send.to} is stuck, and holds back the later ones: ${error}`;
-    this.#watch.logStuck(work, send.to, line);
-    this.#countStuck(next);
-    return next;
-  }
-
-  #countStuck({ to: key, method, error }: StoredSend): void {
-    const { telemetry, calls } = this.#host.system;
-    const { entity } = addressOf(key);
-    // A sender can invent any number of names, and a counter is never deleted.
-    if (this.#host.isSingleton(entity) !== undefined) telemetry.count(`entity.task_stuck.${entity}`);
-    // Only a simulation has a listener.
-    calls.pending.listener?.task?.({ key, task: INBOX_TASK, step: method, error, type: 'stuck' });
   }
 
   /** Returns the ids of the receipts that must still be held for these sends, among those of others. */
@@ -392,7 +274,7 @@ export class Inbox implements InboxListener {
   async close(): Promise<void> {
     const { calls, clock } = this.#host.system;
     const stopped = new ConnectionError('the node has stopped');
-    this.#trials.close();
+    this.#attempts.close();
     this.#closing.abort(stopped);
     for (const backlog of this.#backlogs.values()) backlog.failed();
     this.#endPause();

@@ -72,7 +72,7 @@ export function afterFailure(
 export const isStuckOn = (host: string, { stuck }: StoredSend): boolean =>
   stuck !== undefined && (stuck.host ?? host) === host;
 
-const isRefused = ({ stuck }: StoredSend): boolean => stuck !== undefined && stuck.host === undefined;
+export const isRefused = ({ stuck }: StoredSend): boolean => stuck !== undefined && stuck.host === undefined;
 
 /** Whether the receiver refuses this idempotency key for good, although it may have committed the send. */
 export const needsForce = (message: StoredSend): boolean =>

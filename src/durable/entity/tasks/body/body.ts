@@ -147,7 +147,8 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     const end = (how: Omit<End, 'given'>): void => {
       // Outside of a turn, only a foreign promise can have let the function go on.
       if (!this.isInTurn) this.fail(FOREIGN_AWAIT);
-      this.results.completeCancellation();
+      // This comes first, because it changes nothing once `end` is set.
+      this.results.advanceCancellation();
       this.end = { ...how, given: this.replay.given };
     };
     const body = async () => await this.#code.body(context, ...args);
@@ -234,9 +235,9 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     else if (!this.isCurrent)
       this.fail(`${kind}("${name}") is called inside of a step or a callback. Call it in the body`, name);
     else if (!this.isInTurn) this.fail(FOREIGN_AWAIT, name);
-    this.results.completeCancellation();
+    const isPartlyCancelled = this.results.advanceCancellation() === 'partly';
     // This may be the cleanup, which the cancellation of the other branches would skip.
-    if (this.results.isPartlyCancelled && kind !== 'update' && !isShield && !this.scopes?.current)
+    if (isPartlyCancelled && kind !== 'update' && !isShield && !this.scopes?.current)
       this.fail(`${kind}("${name}") ${EARLY_CLEANUP}`, name);
     if (this.problem !== undefined) return undefined;
     const { scopes } = this;

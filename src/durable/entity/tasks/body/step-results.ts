@@ -138,10 +138,6 @@ export class StepResults {
     return this.#gotCancellation !== 'no' || this.#run.cancelPhase === 'thrown';
   }
 
-  get isPartlyCancelled(): boolean {
-    return this.#gotCancellation === 'partly';
-  }
-
   #giveCancellation(step: StepRecord, wait: Wait): void {
     const by = (step.end!.value ?? 'run') as Cause;
     const error = by === 'run' ? this.#body.cancelled.errorOf(this.#run, step) : cancellation(this.#run, by);
@@ -189,9 +185,9 @@ export class StepResults {
     const { updates, end, isCurrent, scopes } = this.#body;
     const isUpdating = updates.running !== undefined;
     if (!updates.isInTurn || end !== undefined || !(isCurrent || isUpdating)) return;
-    this.completeCancellation();
+    const got = this.advanceCancellation();
     const shield = findOutwards(scopes?.current, ({ record }) => record.isShield === true);
-    if (shield !== undefined || this.#gotCancellation === 'wholly') return;
+    if (shield !== undefined || got === 'wholly') return;
     throw isUpdating ? updates.cancel(cancellation(run)) : this.#cancelAtUse(dropped);
   }
 
@@ -204,9 +200,11 @@ export class StepResults {
     return error;
   }
 
-  /** Call this before each use of `isPartlyCancelled`, and before the body's `end` is set. */
-  completeCancellation(): void {
-    if (this.#gotCancellation !== 'partly' || this.#body.end !== undefined) return;
-    if (this.#body.waits.size === 0 && !this.#body.scopes?.open.size) this.#gotCancellation = 'wholly';
+  /** Turns `partly` into `wholly` if nothing is open, and the body has not ended. Returns the new value. */
+  advanceCancellation(): 'no' | 'partly' | 'wholly' {
+    const { end, waits, scopes } = this.#body;
+    if (this.#gotCancellation === 'partly' && end === undefined && waits.size === 0 && !scopes?.open.size)
+      this.#gotCancellation = 'wholly';
+    return this.#gotCancellation;
   }
 }

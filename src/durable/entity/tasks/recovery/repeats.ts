@@ -1,16 +1,18 @@
 /**
- * Decides which steps a *rerun* of a failed run would repeat, and which idempotency keys it keeps. A rerun
- * needs `force` if it could have an effect a second time. `../run/history.ts` stores the answer when a run
- * fails, and `rerun.ts` reads it. In this file a *key* is always an idempotency key, and a `Succeeded` lists
- * the steps that may have had their effect.
+ * Decides which idempotency keys the *rerun* of a failed run keeps, and which effects it would repeat, for
+ * which it needs `force`. `../run/history.ts` stores `repeatsOf` when a run fails, and `rerun.ts` asks
+ * `repeatedBy`. Here a *key* is always an idempotency key, and a `Succeeded` lists steps by their labels.
  *
- * A step is *doubtful* if an attempt may have run, and has given neither a result nor a `ReplyError`. The
- * rerun gives such a step the same key, so the service has its effect once. But a later step or update may
- * have undone that effect, or the key may reach another item of a loop, and the old key would then do
- * nothing. A refused step gets a new key, because the service would repeat its refusal. It stays doubtful if
- * an earlier attempt with its key has failed or was interrupted, in this run or in the one before: a service
- * may refuse a key because it is still at work on it. Each `call()` gets a new key too: the end of its run
- * has settled its outcome.
+ * | A step of the failed run | Its key in the rerun | Needs `force` |
+ * |---|---|---|
+ * | has *acted*: it has succeeded, or is a `call()` that may have committed | new | yes |
+ * | was refused with a `ReplyError` | new, because the service would repeat its refusal | only if it is doubtful |
+ * | is *doubtful*: an attempt may have run, and has given no result | the same, so the service has its effect once | no |
+ * | is doubtful, but `mayBeUndone` or `mayBeOtherWork` | new, because the old key would do nothing | yes |
+ *
+ * A refused step is doubtful if an earlier attempt with its key has failed or was interrupted, in this run or
+ * in the one before: a service may refuse a key because it is still at work on it. Each `call()` gets a new
+ * key, because the end of its run has settled its outcome.
  */
 import type { KeptKeys } from '../../../storage/formats/stored-sends.ts';
 import {
@@ -50,9 +52,9 @@ function hasActed(step: StepRecord): boolean {
 
 /** Returns the steps that have had their effect, or may have. */
 export const effectsOf = (steps: readonly StepRecord[]): Succeeded | undefined =>
-  named(steps.filter((step) => hasActed(step) || isDoubtful(step)).map(labelOf));
+  listOf(steps.filter((step) => hasActed(step) || isDoubtful(step)).map(labelOf));
 
-/** The `order` of the last error, and of the last end of a wait, after which the body has done more work. */
+/** The `order` of the last error, and of the last end of a `sleep` or `until`, that work has followed. */
 interface Setbacks {
   readonly lastError: number;
   readonly lastWait: number;
@@ -92,6 +94,8 @@ function keysToKeep({ head, steps }: Run): KeptKeys {
   if (!hasNamedKeys(head)) return [];
   const setbacks = setbacksOf(steps);
   const firstDone = new Map<string, number>();
+  // The labels, by key. If this run is a rerun, it hands on its own kept keys, unless the work after an error
+  // may have undone their effects.
   const keys = new Map(setbacks.lastError < 0 ? head.keys?.map(([label, key]) => [key, label]) : []);
   for (const step of steps) {
     if (step.kind !== 'step' && step.kind !== 'unstored') continue;
@@ -106,10 +110,7 @@ function keysToKeep({ head, steps }: Run): KeptKeys {
     .slice(0, MAX_KEYS);
 }
 
-/**
- * Returns what the rerun of a run that fails now must know.
- * @param earlier - the history before this run
- */
+/** For a run that fails now. `earlier` is the history before it, and `repeatedBy` explains `isQueue`. */
 export function repeatsOf(
   run: Run,
   earlier: readonly EndedRun[],
@@ -125,9 +126,11 @@ export function repeatsOf(
   );
   const succeeded = unite([
     ...followed.map((one) => repeatedBy(one, earlier, [], isQueue)),
+    // Only a rerun has taken over the kept keys of that failure.
     ...followed.map((one) => (one.rerunAs === head.run ? undefined : doubtsOf(one))),
     effectsOf(steps.filter((step) => hasActed(step) || !kept.has(labelOf(step)))),
-    named((head.keys ?? []).flatMap(([label]) => (kept.has(label) ? [] : label))),
+    // These steps were doubtful in the run before, and lose their keys now.
+    listOf((head.keys ?? []).flatMap(([label]) => (kept.has(label) ? [] : label))),
   ]);
   return { keys, ...(succeeded && { succeeded }) };
 }
@@ -158,23 +161,22 @@ export const effectsOfRuns = (
 
 /** Returns the doubtful steps of an ended run that would keep their keys in its own rerun. */
 const doubtsOf = ({ input }: EndedRun): Succeeded | undefined =>
-  named(input?.keys?.map(([label]) => label) ?? []);
+  listOf(input?.keys?.map(([label]) => label) ?? []);
 
 /** Returns the steps beside `doubtsOf` that may have acted. Without kept keys, only `past` can tell. */
 export function effectsOfEnded({ input, succeeded, past }: EndedRun): Succeeded | undefined {
   if (input?.keys !== undefined) return input.succeeded;
   const mayHaveActed = ([, kind, , , , outcome]: PastStep): boolean =>
     outcome === 'value' ? hasAttempts(kind) || kind === 'update' : kind === 'step' && isUnknown(outcome);
-  return unite([input?.succeeded ?? succeeded, named(past.filter(mayHaveActed).map(([label]) => label))]);
+  return unite([input?.succeeded ?? succeeded, listOf(past.filter(mayHaveActed).map(([label]) => label))]);
 }
 
 function unite(all: readonly (Succeeded | undefined)[]): Succeeded | undefined {
   const steps = [...new Set(all.flatMap((one) => one?.steps ?? []))];
-  return named(steps, Math.max(steps.length, ...all.map((one) => one?.count ?? 0)));
+  return listOf(steps, Math.max(steps.length, ...all.map((one) => one?.count ?? 0)));
 }
 
-/** Returns undefined for no steps. */
-const named = (steps: readonly string[], count = steps.length): Succeeded | undefined =>
+const listOf = (steps: readonly string[], count = steps.length): Succeeded | undefined =>
   count === 0 ? undefined : { steps: sampleOf(steps), count };
 
 /**

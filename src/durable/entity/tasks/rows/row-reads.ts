@@ -1,11 +1,16 @@
 /**
- * The rows that one run has read, or one attempt of a step, and which of them have changed since. It does no
- * I/O. All its changes are entries of a log, from which the next process restores it.
+ * The rows that one run, or one attempt of a step, has read, and which of them have changed since. `row-
+ * guard.ts` reports the reads and changes, and refuses a write whose read has a `since`. This file does no
+ * I/O. Make each change through `add`: the next process restores this object from that log.
  *
- * The newest `get` of a row counts. For a row without a `get`, the newest listing that has it counts. So a
- * run that reads a row again has seen the change, but a count of the rows does not renew a `get`. A read's
- * `since` says what has changed the row after that read. `gets` counts the gets that no write of the run has
- * followed, up to 2. `row-guard.ts` is the only judge of both.
+ * A read is a `get`, which has a `key` and `gets`, or a *listing* of a range. A listed row that changes gets
+ * an entry with a `key` but without `gets`. The newest `get` of a row counts, or else the newest listing that
+ * has the row. So a run that gets a row again has seen the change, but a listing renews no `get`.
+ *
+ * - `since` says what has changed the row after the read: a `set` or `delete` of other code, or the run's
+ *   `own` code in another branch or a `call()`. `own` never replaces `set`.
+ * - `gets` counts the gets since the run last wrote the row. 2 stands for any more, and means that two
+ *   branches may rely on the row.
  */
 import type { Bounds, Ordered } from '../../../storage/formats/key-order.ts';
 import type { ListingRead, RowRead, TableRead } from '../../../storage/formats/stored-tasks.ts';
@@ -22,7 +27,7 @@ const idOf = (table: string, key: Ordered): string => `${key} ${table}`;
 export class RowReads {
   /** The length of the log. */
   logged = 0;
-  /** The rows of a `get`, and the listed rows that have changed. The oldest comes first. */
+  /** The reads with a `key`. The oldest comes first. */
   readonly #rows = new Map<string, RowRead>();
   readonly #listings: ListingRead[] = [];
   readonly #unwritten: TableRead[] = [];
@@ -62,6 +67,7 @@ export class RowReads {
       if (this.#rows.set(id, read).size > MAX_ROWS) this.#rows.delete(this.#rows.keys().next().value!);
       return;
     }
+    // A new listing has seen the changes of the rows that were only listed.
     for (const [id, row] of this.#rows)
       if (row.gets === undefined && row.table === read.table && covers(read, row.key)) this.#rows.delete(id);
     const last = this.#listings.at(-1);
@@ -76,6 +82,7 @@ export class RowReads {
       const gets = 'key' in read ? this.#rows.get(idOf(read.table, read.key))?.gets : undefined;
       if ('key' in read && read.gets !== undefined)
         this.add({ ...read, gets: Math.min(2, read.gets + (gets ?? 0)) });
+      // A listed row must not replace the run's `get` of that row.
       else if (gets === undefined) this.add(read);
     }
   }

@@ -11,6 +11,13 @@
  * | passing | has ended at a place that the run had left before a deploy added this scope | awaits nothing |
  * | left | | has settled its promise |
  *
+ * A scope *must finish* if it is a shield, or if its function has ended or has got a cancellation, because
+ * its cleanup may follow. No scope around it leaves before it.
+ *
+ * A `finishing` scope cancels the loser of a race, but lets a step that was never awaited finish. If a
+ * branch has lost a race in that scope, its later waits must count as losers too, or a loop would keep the
+ * scope open for ever. So each new wait gets `lostIn`, the scopes in which its branch has lost.
+ *
  * The result of a scope is not stored. A new process runs the function again, and the scope goes through the
  * same phases, because **these depend only on the results that the body has got**. So nothing here may read a
  * clock, or a field of a record that can still change.
@@ -33,7 +40,6 @@ interface End {
   readonly given: number;
 }
 
-/** A pending `step`, `call`, `sleep` or `until`. */
 export class Wait extends Pending {
   readonly plan: Plan;
   readonly scope: Scope | undefined;
@@ -60,12 +66,8 @@ export class Scope {
   readonly withAttempts = new Set<Wait>();
   /** How many waits are inside, at any depth. */
   waitCount = 0;
-  /**
-   * Whether the scopes around this one may end only after it. A shield must finish from its
-   * start. Any other scope must once it is on its way out, because its cleanup may follow.
-   */
+  /** Only `#setMustFinish` may change these two. The count is of the scopes inside, at any depth. */
   mustFinish = false;
-  /** How many scopes inside, at any depth, must finish. */
   mustFinishCount = 0;
   /** Whether a step inside is older than the scope, which a deploy has therefore added. */
   wrapsOldSteps = false;
@@ -131,12 +133,8 @@ export class Scopes {
   readonly open = new Map<number, Scope>();
   /** The scopes whose phase has changed, or whose parked steps may be ready. Each commit empties this set. */
   readonly changed = new Set<Scope>();
-  /**
-   * The scopes that are `finishing`, and in which the running branch has lost a race. That branch's next
-   * waits inherit this, or each would count as never awaited, and a loop would keep the scope open for ever.
-   * This is set before the body gets each result, and is copied into each wait that begins before the next.
-   */
-  #lostIn: readonly Pending[] | undefined;
+  /** `lostIn` of the running branch, which is the one that has got the last result. */
+  #lostIn: Pending[] | undefined;
   /** The scopes whose function has ended, and in which something has happened since the last `advance`. */
   readonly #toCheck = new Set<Scope>();
   readonly #mayLeave = new Set<Scope>();
@@ -212,14 +210,15 @@ export class Scopes {
       if (scope.end !== undefined) this.#toCheck.add(scope);
       if (scope.parked.size > 0) this.changed.add(scope);
     }
-    this.#noteBranch(wait);
+    this.#noteBranch(wait, wait.scope);
   }
 
-  /** Called before the branch that awaits `pending` goes on, when `#toCheck` has only scopes around it. */
-  #noteBranch(pending: Pending): void {
-    const hasLostIn = (scope: Scope): boolean =>
-      scope.phase === 'finishing' && hasLostRace(pending, scope.end!.given, scope.pending);
-    this.#lostIn = [...this.#toCheck].filter(hasLostIn).map((scope) => scope.pending);
+  /** Call this before the branch that awaits `pending` goes on. `inner` is the scope around `pending`. */
+  #noteBranch(pending: Pending, inner: Scope | undefined): void {
+    this.#lostIn = [];
+    for (let scope = inner; scope !== undefined; scope = scope.outer)
+      if (scope.phase === 'finishing' && hasLostRace(pending, scope.end!.given, scope.pending))
+        this.#lostIn.push(scope.pending);
   }
 
   /** Tells the scopes from `inner` outwards that a cancellation is thrown. Returns the scope `by`, if any. */
@@ -249,7 +248,6 @@ export class Scopes {
 
   // ---- The end of a scope ----
 
-  /** Called when the function of a scope has returned or thrown. */
   functionEnded(scope: Scope, end: End): void {
     scope.end = end;
     this.#setMustFinish(scope, true);
@@ -293,7 +291,7 @@ export class Scopes {
     scope.outcome = scope.phase === 'passing' ? 'skipped' : error === undefined ? 'value' : failure;
     scope.phase = 'left';
     this.#setMustFinish(scope, false);
-    this.#noteBranch(scope.pending);
+    this.#noteBranch(scope.pending, scope.outer);
     this.open.delete(scope.record.index);
     this.changed.add(scope);
     // A passed scope may still have waits, which the outer scope must find.
