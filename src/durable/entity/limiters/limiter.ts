@@ -95,7 +95,6 @@ const STANDSTILL_MS = 600_000;
  * unused key also stays for this long before it is removed.
  */
 const AWAKE_MS = 60_000;
-/** How many holders the warning of a standstill names. */
 const NAMED_HOLDERS = 5;
 
 /** How many keys a node remembers after their last use. */
@@ -339,7 +338,6 @@ class Limiter {
     this.#self.state.waiting -= 1;
   }
 
-  /** Grants what the limits allow. */
   async advance(): Promise<void> {
     const { state } = this.#self;
     this.#expire();
@@ -435,8 +433,7 @@ export async function startLimiter(self: LimiterSelf, parts: LimiterParts, limit
     if (unused.set(parts.fullKey, load).size > IDLE_KEYS) unused.delete(unused.keys().next().value!);
   });
   self.onAlarm(() => limiter.rang());
-  // The alarm was set by the wrong clock, and may now be far away. `advance` sets it anew, and must run as a
-  // handler. `Due` is a message to the key's own process that runs a function.
+  // The alarm was set by the wrong clock, and may be far away. `advance` sets it anew, as a handler.
   parts.onClockJump = () =>
     parts.life.process.post(new Due(() => parts.handlers.run(() => limiter.advance())));
   await limiter.start();

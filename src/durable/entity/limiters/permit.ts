@@ -125,10 +125,7 @@ export class Permit {
     else if (this.#phase === 'granted' || this.#system.stopping) this.#clearTimer();
   }
 
-  /**
-   * Sends the release, and repeats it until the permit would have expired anyway.
-   * @param mayHaveBegun - whether the attempt has run, and so counts against the limiter's rate
-   */
+  /** Repeats the release until the permit would expire. With `mayHaveBegun`, it counts against the rate. */
   #release(mayHaveBegun: boolean): void {
     if (this.#phase === 'released') return;
     const { clock } = this.#system;

@@ -56,10 +56,6 @@ function logIfNoLimiter(
     log('no limiter', `${entity} is no limiter there. Define it with limiter()`);
 }
 
-/**
- * What the outbox must know about the messages of limiters. `marksDuplicates` adds the argument
- * `mayBeDuplicate`, and `topicOf` lets `makeOptional` find the messages about one permit.
- */
 export const LIMITER_MESSAGES: Readonly<Record<string, MessageRules>> = {
   [ASK]: {
     marksDuplicates: true,

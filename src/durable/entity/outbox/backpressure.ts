@@ -1,15 +1,11 @@
 /**
- * Lets a send of an outbox, or a `call()` of a task, wait in line at a busy receiver, so that the wait uses
- * no retry.
+ * Lets a send of an outbox, or a `call()` of a task, wait at a busy receiver without using up a retry.
  *
  * An attempt first calls with its ordinary timeout. If that call times out or meets a full mailbox, the
  * sender asks the receiver's host when the key last answered a call. If the key has answered others
  * meanwhile, it is busy, and not hung. The attempt then calls again, and keeps its place in the mailbox for
- * as long as the key goes on answering. One *line* for each receiver watches that for all senders of this
- * node.
- *
- * The attempt fails with its first error if the key stops answering, or has taken this very call and deferred
- * the reply.
+ * as long as the key goes on answering. One *line* for each receiver watches that for the whole node. The
+ * attempt fails with its first error if the key stops answering, or has deferred its reply to this call.
  */
 import { BeamishError, CallTimeoutError, ExitError, ofCall } from '../../../core/errors.ts';
 import type { TimerHandle } from '../../../core/platform/clock.ts';
@@ -35,13 +31,11 @@ const LONGEST_PAUSE_MS = 60_000;
 const isMailboxFull = (error: unknown): boolean =>
   error instanceof ExitError && error.reason === MAILBOX_FULL;
 
-/** Whether a busy receiver may have caused this error. */
 export const isOfLoad = (error: unknown): error is BeamishError =>
   error instanceof CallTimeoutError || isMailboxFull(error);
 
 /** The attempts of this node that wait for one receiver. */
 class Line {
-  /** How many attempts use this line. */
   users = 0;
   /** The calls that are in the receiver's mailbox: a function that ends the call, and the call's id. */
   readonly waiting = new Map<() => void, string>();
@@ -60,10 +54,7 @@ class Line {
     this.#watch();
   }
 
-  /**
-   * Asks the receiver's host. Attempts that ask together share the question. This never rejects: a host that
-   * cannot be reached reports no progress.
-   */
+  /** Attempts that ask together share the question. It never rejects: an unreachable host has no progress. */
   refresh(): Promise<void> {
     const note = (progress: Progress | undefined): void => {
       this.#asking = undefined;

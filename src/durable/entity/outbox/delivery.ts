@@ -61,7 +61,6 @@ export function beforeAttempt(
 /** Returns the id under which the receiver knows the message with this idempotency key. */
 export const receiptIdOf = (id: string): string => Once.idOf('durable', id);
 
-/** Makes one attempt, and resolves with the receiver's answer. */
 export function deliver(
   system: ProcessSystem,
   caller: Caller,

@@ -45,7 +45,6 @@ interface Attempt {
   /** Whether no earlier attempt can have reached the receiver. */
   readonly isFirst: boolean;
   readonly queue: Queue;
-  /** Set when the attempt has ended with an error. */
   failure?: { readonly error: unknown } | undefined;
 }
 
@@ -69,10 +68,7 @@ export class Dispatcher {
   /** The time of the next retry, or an earlier time. */
   #retryMs: number | undefined;
   #timer: TimerHandle;
-  /**
-   * Higher than the number of each message that was loaded or has failed. So a message with a lower number
-   * counts as one that may have reached its receiver already.
-   */
+  /** Above the number of each message that was loaded or has failed. A lower one may have arrived. */
   #firstUntried: number;
   /** Whether the mailbox has our request for a commit point. */
   #isAwake = false;
@@ -110,7 +106,6 @@ export class Dispatcher {
     return this.#parts.owner.deathWatch.mark;
   }
 
-  /** Lets a message that is backing off be attempted at once. */
   hurry(number: number): void {
     if (this.#backingOff.delete(number)) this.#fresh.numbers.add(number);
   }
@@ -123,7 +118,6 @@ export class Dispatcher {
 
   // ---- Commit points ----
 
-  /** Records the outcomes of attempts, and chooses the next ones. */
   commit(): void {
     for (const number of this.#ended.splice(0)) this.#recordOutcome(number);
     if ((this.#retryMs ?? Infinity) <= this.#parts.nowMs) this.#queueDueRetries();
@@ -314,10 +308,7 @@ export class Dispatcher {
     return this.#stuck.size > 0;
   }
 
-  /**
-   * When the outbox next needs a process, in milliseconds since 1970. A working outbox is due at once. The
-   * constant time 1 says that, and spares the storage an update of its index.
-   */
+  /** In milliseconds since 1970. 1 means at once: a constant spares the storage an update of its index. */
   get wakeMs(): number | undefined {
     return this.isWorking ? 1 : this.#retryMs;
   }

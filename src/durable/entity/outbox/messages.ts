@@ -36,7 +36,6 @@ export class Messages {
   /** When the changes since the last commit point must be written. An arrival alone is not urgent. */
   #write: 'now' | 'soon' | undefined;
 
-  /** @param release - see `Lanes` */
   constructor(parts: Sender, list: KeptList<StoredSend>, release: (number: number) => void) {
     this.#parts = parts;
     this.list = list;
@@ -75,7 +74,6 @@ export class Messages {
     if (isSend(message)) this.lanes.removeSend(number, message.to);
   }
 
-  /** Asks for the write that the changes since the last call need. */
   requestWrite(): void {
     if (this.#write === 'now') this.#parts.write();
     else if (this.#write === 'soon') this.#parts.writeSoon();

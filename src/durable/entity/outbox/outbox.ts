@@ -23,10 +23,8 @@ import type { Messages, Sender } from './messages.ts';
 import { meantBy, summaryOf } from './summary.ts';
 import type { Asker, SystemMessages } from './system-messages.ts';
 
-/** How many sends may wait for one receiver. */
 const MAX_SENDS = 10_000;
 
-/** A key with its outbox. */
 export interface SendingParts extends KeyParts {
   /** The first read creates the outbox, so read this only when there is something to send. */
   readonly outbox: Outbox;
@@ -129,10 +127,7 @@ export class Outbox implements WorkingPart {
     this.#addUncommitted({ to, method, args, sentMs: this.#parts.nowMs });
   }
 
-  /**
-   * Lets the outbox drop the system messages with this topic after a few failed attempts. The rule `topicOf`
-   * gives the topic of a message. Call this only during a commit.
-   */
+  /** Makes the messages whose rule `topicOf` gives this topic optional. Call this only during a commit. */
   makeOptional(topic: string): void {
     this.#optionalTopics.add(topic);
   }

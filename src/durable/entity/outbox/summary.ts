@@ -19,7 +19,6 @@ const ARGS_CHARACTERS = 300;
 /** The fields that all entries share. An outbox has no run, so `run` and `args` are placeholders. */
 const ENTRY = { isOutbox: true, run: '', args: [] } as const;
 
-/** What this file reads of an outbox. */
 export interface OutboxView {
   readonly messages: ReadonlyMap<number, StoredSend>;
   readonly lanes: Lanes;

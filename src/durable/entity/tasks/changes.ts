@@ -27,10 +27,7 @@ type Change =
   | { readonly type: 'remove'; readonly task?: undefined; readonly apply: () => void };
 
 export class TaskChanges {
-  /**
-   * The task that was started last, and the handler that started it. A commit point or an undo does not reset
-   * this. `start-warnings.ts` reads it to warn of a method that starts a task and returns a resuming stream.
-   */
+  /** The last start and its handler, for `start-warnings.ts`. No commit point or undo resets this. */
   lastStarted: { readonly name: string; readonly origin: Origin | undefined } | undefined;
   readonly #changes: Change[] = [];
 
@@ -53,11 +50,7 @@ export class TaskChanges {
     this.#changes.push({ type: 'other', task, apply });
   }
 
-  /**
-   * Adds the end of a turn.
-   * @param endsRun - if so, it goes before a removal, so that a run whose last update has removed the key
-   * still ends with its own outcome
-   */
+  /** A turn that ends its run goes before a removal in that turn, so that the run keeps its outcome. */
   addTurn(task: Task, apply: () => void, endsRun: boolean): void {
     const removal = endsRun ? this.#changes.findIndex(({ type }) => type === 'remove') : -1;
     if (removal < 0) this.add(task, apply);
@@ -109,7 +102,6 @@ export class TaskChanges {
     return type === undefined ? task.run!.cancelPhase !== 'none' : type === 'cancel';
   }
 
-  /** Whether a cancellation would change something. */
   canCancel(task: Task): boolean {
     const type = this.lastOf(task);
     // This handler's last change decides: a start can be cancelled, and a cancellation or removal cannot.

@@ -16,7 +16,6 @@ export const RETRY_OPTIONS = ['retries', 'backoff', 'maxBackoff', 'timeout', 'on
 export const DEFAULT_KEEP = 10;
 const MAX_KEEP = 1_000;
 
-/** `RetryOptions`, with all defaults. */
 export interface Retry extends RetryPolicy {
   readonly timeout: number;
   readonly onExhausted: 'stuck' | 'throw';
@@ -39,10 +38,7 @@ export interface TaskCode {
   readonly perNode: number | undefined;
 }
 
-/**
- * What the task's function has asked of a step that has not ended. Plans are not stored: each process gets
- * them by running that function again.
- */
+/** Plans are not stored: each process gets them from its replay. */
 export type Plan =
   | AttemptPlan
   | { readonly kind: 'until'; readonly condition: (state: object) => unknown }

@@ -27,7 +27,6 @@ export interface TaskParts extends SendingParts {
 export interface TaskOwner extends KeyWithSteps {
   readonly parts: TaskParts;
   readonly system: ProcessSystem;
-  /** The name of the entity. */
   readonly entity: string;
   /** The crash counts of the key's steps, and the node's watch for crash loops. See `../key/deaths/`. */
   readonly deaths: DeathCounts;
@@ -35,7 +34,7 @@ export interface TaskOwner extends KeyWithSteps {
   readonly failedWrites: FailedWrites;
   /** The permits that steps have dropped, until the limiter has answered their release. */
   readonly droppedPermits: Set<Permit>;
-  /** Asks for a turn: a handler in which a task's body gets its results and goes on. */
+  /** Asks for a turn. */
   readonly wake: () => void;
   /** Lets the open runs that a cancelled run of this task has caused start the task again. */
   allowStartsOf(task: string): void;
@@ -67,7 +66,6 @@ export interface RunningTask {
   tell(type: TaskEvent['type'], step?: string, error?: string): void;
   /** Shows a simulation the record of a step or scope. */
   tellRecord(index: number): void;
-  /** Counts an event for the metrics. */
   count(counter: `entity.${string}`): void;
 }
 

@@ -61,7 +61,6 @@ export function warnOfAwaitedRun(life: Life, task: string): void {
   });
 }
 
-/** Called for `self.remove()`. */
 export function refuseRemovedStarts(life: Life, changes: TaskChanges): void {
   const [start] = changes.starts;
   if (start !== undefined)
@@ -70,10 +69,7 @@ export function refuseRemovedStarts(life: Life, changes: TaskChanges): void {
     );
 }
 
-/**
- * Called when a method returns a stream that resumes by running that method again. Returns whether the method
- * has started a task.
- */
+/** For a method whose stream resumes by running it again. Returns whether it has started a task. */
 export function warnOfResumingStart({ life, handlers }: KeyParts, { lastStarted }: TaskChanges): boolean {
   // `lastStarted` may come from an earlier handler. An `origin` identifies one execution of a handler.
   if (lastStarted === undefined || lastStarted.origin !== handlers.origin) return false;

@@ -46,7 +46,6 @@ const IDLE: Status = { status: 'idle', error: undefined };
 
 /** The key. `../stateful/durable-key.ts` implements this. */
 interface DeclaringKey extends TaskParts {
-  /** What the setup has declared. */
   taskCodes: readonly TaskCode[];
   /** Undefined until `useTasks` makes them. */
   readonly tasks: UsedTasks | undefined;
@@ -167,7 +166,6 @@ class TaskHandle implements TaskApi<unknown[]> {
   };
 }
 
-/** Makes a change if it is possible, and returns whether it is. Otherwise it calls `skip`. */
 function request(
   task: Task,
   what: string,
@@ -276,10 +274,7 @@ function runForCaller(task: Task, changes: TaskChanges, input: Input): StartedRu
   return started;
 }
 
-/**
- * Returns a `StartedRun` exactly if it gets a `call`.
- * @param call - set for `run()`, whose caller waits for the outcome
- */
+/** `call` is set for `run()`, and only then does this return a `StartedRun`. */
 function addStart(task: Task, changes: TaskChanges, input: Input, call?: MethodCall): StartedRun | undefined {
   const { parts } = task.owner;
   parts.transaction.refuseIfRemoving(`start the task "${task.name}"`);

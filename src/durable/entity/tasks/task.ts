@@ -7,7 +7,6 @@
  * No change here can be undone. So call the changing methods only during a commit, or in a handler that
  * cannot throw. The user's `start()` and `cancel()` wait in `changes.ts` until then.
  */
-
 import { strict as assert } from 'node:assert';
 import type { TaskEvent } from '../../../core/process/index.ts';
 import { type QueuedRun, queueOf } from '../../storage/formats/stored-sends.ts';
@@ -56,10 +55,7 @@ export class Task implements RunOwner, RunningTask {
   #isNewlyStuck = false;
   /** Set while the run waits for a slot and needs no process. `dueMs` is its next timer, if it has one. */
   #slotWait: { readonly dueMs: number | undefined } | undefined;
-  /**
-   * Set during a `probe`, in which the task gets no turn. `asked` lasts until the commit, and `writing` until
-   * that commit is durable.
-   */
+  /** During a `probe` the task gets no turn. It is `asked` until the commit, and `writing` until durable. */
   #probing: 'asked' | 'writing' | undefined;
 
   /** @param run - from the storage */
@@ -77,7 +73,6 @@ export class Task implements RunOwner, RunningTask {
     return this.run === undefined || hasEnded(this.run.head);
   }
 
-  /** Whether the task has a run that is open, and not stuck. */
   get isActive(): boolean {
     return this.run !== undefined && isActive(this.run.head);
   }
@@ -156,7 +151,6 @@ export class Task implements RunOwner, RunningTask {
       this.rowReads ??= new RowReads();
       this.rowReads.adopt(reads);
     }
-    // `deaths` counts how often the OS process has crashed during each step.
     if (hasAttempts(step.kind)) deaths.clear(workOf(run, index));
     this.#steps?.body.stepEnded(index);
     this.tell('ended', step.name);
@@ -186,7 +180,6 @@ export class Task implements RunOwner, RunningTask {
     return this.#queue;
   }
 
-  /** Begins the run, or queues it. */
   start(run: QueuedRun): void {
     if (run.caller !== undefined) this.owner.parts.callers.add(run.caller, this);
     if (this.hasEnded) {
@@ -211,7 +204,6 @@ export class Task implements RunOwner, RunningTask {
     this.tell('started');
   }
 
-  /** Records the length of the queue in the head of the open run. */
   #queueChanged(): void {
     this.run!.changeHead({ type: 'queue', length: this.queued });
     // If one queued run has replaced another, the length is the same, and the head shows no change.
@@ -333,7 +325,6 @@ export class Task implements RunOwner, RunningTask {
     this.#begin(next);
   }
 
-  /** For `self.remove()`. */
   removeQueue(): void {
     this.#clearQueue('was cancelled by self.remove()');
   }

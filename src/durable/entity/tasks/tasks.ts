@@ -53,9 +53,7 @@ export class Tasks implements TaskOwner, WorkingPart {
   readonly shard: number;
   readonly deaths: DeathCounts;
   readonly deathWatch: DeathWatch;
-  /** What the running handler has asked of the tasks. */
   readonly changes = new TaskChanges();
-  /** Counts the failed writes of the key across its processes, to notice a result that cannot be stored. */
   readonly failedWrites: FailedWrites;
   readonly droppedPermits = new Set<Permit>();
   /** Whether a task has had a turn. */
@@ -93,7 +91,6 @@ export class Tasks implements TaskOwner, WorkingPart {
     const task = new Task(stored.name, this, run);
     const earlierFailures = this.failedWrites.known;
     this.#all.set(task.name, task);
-    // Only the steps that the run has by now can have caused the failed writes of earlier processes.
     task.lostWrites = earlierFailures && { ...earlierFailures, steps: run.steps.length };
     // `mark` names this start of the node. A run that got stuck on another start may find a fix in this code.
     if (stored.status === 'stuck' && stored.stuckOn !== this.deathWatch.mark) resumeOnNewNode(task);
@@ -107,7 +104,6 @@ export class Tasks implements TaskOwner, WorkingPart {
     this.#all.set(code.name, task);
   }
 
-  /** Made at the first use of a table. */
   get rowGuard(): RowGuard {
     this.#rowGuard ??= this.parts.transaction.add(new RowGuard(this.parts, this.#all));
     return this.#rowGuard;
@@ -148,7 +144,6 @@ export class Tasks implements TaskOwner, WorkingPart {
     return addRerun(this.#all.get(name), this.changes, rerun);
   }
 
-  /** Called when a method returns a stream that resumes. Returns whether the method has started a task. */
   warnOfResumingStart(): boolean {
     return warnOfResumingStart(this.parts, this.changes);
   }

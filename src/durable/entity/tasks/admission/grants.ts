@@ -1,7 +1,6 @@
 /**
- * Handles a limiter's *grant*, the message that gives a step the permit for one attempt, at the key of that
- * step. The `Holder` names the step and its request. A grant may come late or twice. One that no step wants
- * is released, so that the limiter can give the permit to another step.
+ * Handles a limiter's *grant* of a permit, at the key of the step. A grant may come late or twice. One that
+ * no step wants is released, so that the limiter can give the permit to another step.
  */
 import { type Grant, type Holder, releaseUnwanted } from '../../limiters/index.ts';
 import type { TaskParts } from '../owner.ts';

@@ -48,7 +48,6 @@ export class HeldSteps {
     return Math.max(1, CALL_WINDOW - waiting) - this.openCalls;
   }
 
-  /** Whether `release` would hand a step back. */
   get canRelease(): boolean {
     return (this.#behindWindow.size > 0 && this.#room > 0) || this.isPauseOver;
   }
@@ -79,7 +78,6 @@ export class HeldSteps {
     return kind === 'step' && index >= this.#firstNew && permits === undefined;
   }
 
-  /** Called for a cancelled step, which needs no attempt. */
   forgetCall(index: number): void {
     this.#behindWindow.delete(index);
   }

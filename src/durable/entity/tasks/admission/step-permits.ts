@@ -82,7 +82,6 @@ export class StepPermits {
     return false;
   }
 
-  /** @param isRepeat - see `requestPermit` */
   #request(index: number, limiter: string, isRepeat: boolean): void {
     const { outbox, fullKey: address, nowMs } = this.#owner.parts;
     const step = this.#run.changeStep(index, { type: 'request permit', limiter, nowMs });
@@ -95,10 +94,8 @@ export class StepPermits {
     requestPermit(outbox, limiter, holder, isRepeat);
   }
 
-  /** Takes the grant for which a step has waited. */
   add(holder: Holder, grant: Grant): void {
     const { system, parts } = this.#owner;
-    // Called if the limiter has taken the permit back, or does not answer its renewals.
     const onLost = (reason: Error): void => {
       // By now, the step may have a later attempt with another permit.
       const attempt = this.#held.get(holder.index) === permit ? this.#attempts.get(holder.index) : undefined;
@@ -137,10 +134,7 @@ export class StepPermits {
     void permit.returned.then(() => droppedPermits.delete(permit));
   }
 
-  /**
-   * Drops the new permits for which this commit point has prepared no attempt.
-   * @param isKept - whether a step keeps its permit all the same
-   */
+  /** Drops the new permits for which this commit point has prepared no attempt, unless `isKept`. */
   dropUnused(isKept: (index: number) => boolean): void {
     for (const index of this.#arrived.keys())
       if (!this.#attempts.has(index) && !isKept(index)) this.drop(index);

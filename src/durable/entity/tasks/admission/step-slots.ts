@@ -10,10 +10,7 @@ import type { Slot, TaskSlots } from '../../key/steps.ts';
 import type { Run } from '../run/run.ts';
 
 export class StepSlots {
-  /**
-   * The indexes of the waiting steps that have the permit of a limiter, or repeat an interrupted attempt.
-   * These take the next slots.
-   */
+  /** The steps that have a permit, or repeat an interrupted attempt, by index. They take the next slots. */
   readonly first = new Line<number>();
   readonly #others = new Line<number>();
   readonly #slots: TaskSlots;
@@ -30,10 +27,7 @@ export class StepSlots {
     return this.first.size + this.#others.size > 0;
   }
 
-  /**
-   * Whether a commit must take a slot. Or it must queue the key again, because another key has taken the slot
-   * that was offered to this one.
-   */
+  /** Whether a commit must take a slot, or queue the key again because another has taken its offer. */
   get hasNews(): boolean {
     return this.isAny && (this.#slots.roomFor(this.#key) > 0 || !this.#slots.isQueued(this.#key));
   }

@@ -36,7 +36,6 @@ import { StepResults } from './step-results.ts';
 import { endingErrorOf } from './unawaited.ts';
 import { Updates } from './updates.ts';
 
-/** How the function has ended. */
 interface End {
   /** An uncaught `ReplyError`, cancellation or `StepFailedError`. Any other error is a problem. */
   readonly error?: Error;
@@ -72,7 +71,6 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   problem: Problem | undefined;
   /** Set when the function has ended. Its run may still have to wait for steps: see `isOver`. */
   end: End | undefined;
-  /** Makes the error of a cancellation, and notes whether the body has recognized it. */
   readonly cancelled = new Cancelled();
   /** Undefined until the body calls `scope()`. */
   scopes: Scopes | undefined;
@@ -272,7 +270,6 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     return begun.result;
   }
 
-  /** For `scope()`. */
   enterScope(name: string, run: () => unknown, ms: number, wantsShield: boolean): Promise<unknown> {
     // Nothing begins in a scope that has ended, because the compensation of that scope may be over.
     const isShield = wantsShield && !this.scopes?.isLeftBehind;
@@ -341,8 +338,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   }
 
   /**
-   * Whether the function has ended, and no step keeps the run open. What the run waits for depends on the
-   * phase of its cancellation.
+   * Whether the function has ended, and no step keeps the run open.
    *
    * | Cancellation | The run waits for |
    * |---|---|
@@ -354,8 +350,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     const { end } = this;
     const { children } = this.#run;
     if (end === undefined) return false;
-    // After `self.remove()`, the open steps end anyway. The run then ends as an uncancelled
-    // one, so that its caller gets the outcome.
+    // After `self.remove()` the steps end anyway. The run ends uncancelled, so its caller gets the outcome.
     const cancelPhase = this.#owner.parts.transaction.isRemoving ? 'none' : this.results.cancelPhase;
     if (cancelPhase !== 'none') for (const index of children) if (this.waits.has(index)) return false;
     if (cancelPhase === 'thrown') return this.#withAttempts.size === 0 && !this.canGoOn;

@@ -1,7 +1,4 @@
-/**
- * The six functions that a body gets. They check their arguments, make the step's plan, and pass it to
- * `Body`.
- */
+/** The six functions that a body gets. They check their arguments, and pass the step's plan to `Body`. */
 import {
   checkBoolean,
   checkFunction,

@@ -46,7 +46,6 @@ const ignore = (): void => {};
 /** A step or a scope whose promise is not settled yet. */
 export class Pending {
   readonly promise: WaitPromise;
-  /** How many results the body had got when it made this call. */
   readonly given: number;
   /** The call of `scope()` around this call. */
   readonly outer: Pending | undefined;

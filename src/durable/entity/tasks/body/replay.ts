@@ -66,7 +66,6 @@ export class Replay {
     this.#order = new ResultOrder(run);
   }
 
-  /** The new steps of this turn. */
   get begun(): readonly NewStep[] {
     return this.#begun;
   }
@@ -88,7 +87,6 @@ export class Replay {
 
   // ---- Look up ----
 
-  /** Returns the record for a call, which may be a new one. */
   visit(visit: Visit): StepRecord {
     const key = numberedName(visit);
     const count = (this.#counts.get(key) ?? 0) + 1;
@@ -168,8 +166,7 @@ export class Replay {
   #checkFit(step: StepRecord, visit: Visit, key: string): void {
     const { kind, name, to } = visit;
     if (step.end === undefined && step.scope !== visit.scope?.record.index) this.#wrap(step, visit.scope);
-    // A deploy may turn a `step` into a `call`, or the reverse, once that has its result. These two are the
-    // kinds with attempts.
+    // A deploy may turn a `step` into a `call`, or the reverse, once that has its result.
     const mayChangeKind = step.end !== undefined && hasAttempts(kind) && hasAttempts(step.kind);
     if (step.kind !== kind && !mayChangeKind)
       this.#body.fail(

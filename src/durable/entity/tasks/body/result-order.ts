@@ -44,7 +44,6 @@ export class ResultOrder {
     return this.#run.steps[index]!.end!.order;
   }
 
-  /** Called when the body begins to wait for a step. */
   addWait({ index, isInserted, end }: StepRecord, kind: StepKind): void {
     if (isInserted) {
       this.#inserted.splice(this.#fresh.at + this.#fresh.count, 0, { index, kind });
@@ -79,7 +78,6 @@ export class ResultOrder {
     return step;
   }
 
-  /** Removes the entry at this position of `#ready`, and returns it. */
   #removeReady(place: number): number {
     const index = this.#ready[place]!;
     // To splice the first of 100,000 entries would move all others.

@@ -119,7 +119,6 @@ export class StepResults {
     if (this.#failure !== 'lasting') this.#failure = this.#body.waits.size > 0 ? 'lasting' : 'recent';
   }
 
-  /** Whether a shield that begins now may be the answer to an error. */
   get followsFailure(): boolean {
     return this.#failure !== 'none';
   }
@@ -160,9 +159,8 @@ export class StepResults {
       const text = textOfUse(step, field, this.#run.cancelPhase !== 'none');
       const error = new TypeError(text);
       const user = currentOrigin();
-      // Whatever a later step of this run makes of the error must not be recorded as its outcome, so its
-      // attempt is given up. A step of another run can get the stand-in through a shared variable, and just
-      // fails.
+      // What a step of this run makes of the error must not be recorded, so its attempt is given up. A step
+      // of another run, which got the stand-in through a shared variable, just fails.
       if (isStepOf(this.#run.head, user) && this.#body.problem === undefined) user.givenUp ??= error;
       this.#body.problem ??= { text, step: labelOf(step), usesUnstored: true };
       this.#owner.wake();

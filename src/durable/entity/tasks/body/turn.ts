@@ -32,7 +32,6 @@ const SPARE_STEPS = 1_000;
 
 type Ending = { readonly body: Body; readonly outcome: RunOutcome };
 
-/** What the commit point of a turn must do. */
 type Verdict =
   /** Record the new steps. The run stays open. */
   | { readonly type: 'continue'; readonly body: Body }
@@ -77,11 +76,9 @@ export function takeTurn(task: Task, changes: TaskChanges): unknown {
 
 // ---- Before the commit point ----
 
-/** Lets the body go on as far as this turn allows. */
 async function play(task: Task): Promise<Verdict> {
   const { clock } = task.owner.system;
   if (!task.isActive) return { type: 'resume' };
-  // First record the results and failures of the steps whose functions have ended since the last turn.
   const problem = task.steps?.attempts.recordOutcomes();
   if (problem !== undefined) return stuck(problem);
   const mistake = strictChecksOf(task.owner.system)?.takeMistake(task.owner.parts.life.process);

@@ -47,7 +47,6 @@ export class UnawaitedSteps {
   /** Each `sleep`, `until` and `scope`. The body may await these at any time before its end. */
   readonly #waits: Watched[] = [];
 
-  /** Those of `#waits` that the body has not awaited. */
   get waits(): StepRecord[] {
     return this.#waits.filter(({ promise }) => !promise.isHandled).map(({ step }) => step);
   }
@@ -91,20 +90,16 @@ export class UnawaitedSteps {
     const missed = this.#failed.filter(({ promise }) => !promise.isHandled);
     const refused = missed.find((one) => this.#needsAwait(run, one));
     const reported = refused ?? missed[0];
-    const step = reported?.step;
+    const label = reported && labelOf(reported.step);
     const error = reported?.error ?? this.#helperError;
     if (error === undefined) return undefined;
     const text =
-      step === undefined
+      label === undefined
         ? 'an async function of the body has failed before anything awaited it, as in forEach(async …). If nothing awaits it later, its error is lost'
-        : `"${labelOf(step)}" has failed, and the body has never awaited it. Add await or catch(), or use Promise.allSettled`;
-    if (refused !== undefined) return { text, step: labelOf(refused.step), cause: error };
+        : `"${label}" has failed, and the body has never awaited it. Add await or catch(), or use Promise.allSettled`;
+    if (refused !== undefined) return { text, step: label, cause: error };
     const line = `the task "${head.name}" of ${parts.fullKey} is done, but ${text}: ${messageOf(error)}`;
-    parts.life.report('STEP_NOT_AWAITED', line, {
-      task: head.name,
-      step: step && labelOf(step),
-      per: 'error',
-    });
+    parts.life.report('STEP_NOT_AWAITED', line, { task: head.name, step: label, per: 'error' });
     return undefined;
   }
 

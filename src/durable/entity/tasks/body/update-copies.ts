@@ -1,7 +1,6 @@
 /**
- * Makes a task's `update` store *copies* of the objects of its body. After a restart,
- * the body runs again but its updates do not, so the body's variables are not objects of the state. With
- * copies, the first process behaves the same:
+ * Makes an `update` store *copies* of the objects of its body. A replay runs no update, so there the body's
+ * variables are not objects of the state. With copies, the first process behaves the same:
  *
  * ```js
  * const line = { count: 1 };
@@ -9,10 +8,8 @@
  * update('more', () => (line.count += 1));          // a mistake: after a restart, this changes nothing
  * ```
  *
- * Such a change makes the run stuck.
- *
- * A *shadow* is a snapshot of an object, by which changes are found: the `object`, its `values`, and in
- * `inner` the shadows of those. A `Pair` has the shadow of an original from the time of its copy.
+ * Such a change makes the run stuck. It is found by a *shadow*, the snapshot of an object. A `Pair` has the
+ * shadow of an original from the time of its copy.
  */
 import { auditNew } from '../../state/audit.ts';
 import { detached } from '../../state/detach.ts';

@@ -25,7 +25,6 @@ export class Updates {
   /** The update whose function is on the stack. */
   running: StepRecord | undefined;
   readonly #owner: TaskOwner;
-  /** Undefined until the first update. */
   #copies: UpdateCopies | undefined;
   readonly #body: RuleBreaker;
   #cancellation: Error | undefined;
@@ -37,7 +36,6 @@ export class Updates {
     this.#body = body;
   }
 
-  /** Whether code of the body may run now. */
   get isInTurn(): boolean {
     return this.#savepoint !== undefined;
   }

@@ -26,7 +26,6 @@ export const CHILD_ENDED = `${OWN_METHOD}ended`;
 /** The value in the receipt of a child that has ended. Its outcome is in the outbox, or has arrived. */
 export const HAS_RUN = 'run';
 
-/** How long the receipt of `confirmUnknown` stays. */
 const CONFIRMATION_MS = 60_000;
 
 /** The task that has the run of a call. */
@@ -91,7 +90,6 @@ export class Callers {
   }
 }
 
-/** Sends a child's outcome to its parent. */
 export function tellParent(parts: SendingParts, parent: Parent, callId: string, outcome: RunOutcome): void {
   const { address, task, run, index } = parent;
   parts.outbox.addSystemMessage(address, CHILD_ENDED, [task, run, index, outcome, callId]);

@@ -22,7 +22,6 @@ import { outcomeIn, type RunOutcome } from '../run/outcome.ts';
 
 type Ending = { readonly value: unknown } | { readonly error: unknown };
 
-/** The stream that one client reads. */
 class ResultStream extends Follower<unknown> implements Resumable {
   readonly [RESUMES]: string;
   /** The reader opens the stream again even after `self.remove()`, because the receipt outlasts that. */
@@ -84,7 +83,6 @@ export class ResultStreams {
     return false;
   }
 
-  /** Returns the stream whose only item is the result of a run. */
   follow(callId: string): ResultStream {
     const streams = this.#streams.get(callId) ?? new Set();
     const stream: ResultStream = new ResultStream(this.#parts.fullKey, callId, () => {
@@ -99,7 +97,6 @@ export class ResultStreams {
 
   async #lookUp(callId: string): Promise<void> {
     // Null: the storage has failed, so the process ends, and the caller asks the next one.
-    // Undefined: the call has no receipt.
     const receipt = await this.#parts.receiptOf(callId).catch(() => null);
     if (receipt === null) return;
     if (receipt === undefined) this.#callers.confirmUnknown();

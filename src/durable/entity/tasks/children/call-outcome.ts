@@ -49,7 +49,7 @@ export function takeOutcome(task: Task, step: StepRecord, outcome: RunOutcome): 
   if (!awaitsChild(step)) run.changeStep(index, { type: 'note child' });
   if (isConfirmation && isCancelled(run, step)) run.changeStep(index, { type: 'child cancelled' });
   else task.endStep(index, result);
-  // The run may be stuck because of this very step. `resume` then makes it active again: open, and not stuck.
+  // The run may be stuck because of this very step.
   if (run.head.step === labelOf(step)) resume(task);
   // Without a body in this process, no commit point would notice that the run can go on.
   if (task.isActive) run.changeHead({ type: 'run' });

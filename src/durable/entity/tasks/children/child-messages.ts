@@ -178,7 +178,7 @@ function onChildEnded(
 function onChildLost(parts: Parts, name: string, index: number, callId: string, loss: Loss): void {
   const task = parts.tasks?.named(name);
   const run = task?.run;
-  const step = task?.run?.steps[index];
+  const step = run?.steps[index];
   // A late message may be about an earlier run, or about the call before a retry. Its call id then differs.
   if (!task || !run || !step || !awaitsChild(step) || callId !== callIdOf(run.head, step)) return;
   // After an `error`, the outcome may still come, so the step goes on awaiting it.
@@ -246,7 +246,6 @@ function logUnanswered(parts: KeyParts, { to, args, failures }: StoredSend, erro
   warnOfRun(task!.owner, task!.run!, 'CALL_AWAITS_CONFIRMATION', text, step);
 }
 
-/** The handlers, by the name of their method. */
 export const CHILD_METHODS = {
   [ASK_CHILD]: onAskChild,
   [CANCEL_CHILD]: onCancelChild,
@@ -254,7 +253,6 @@ export const CHILD_METHODS = {
   [CHILD_LOST]: onChildLost,
 };
 
-/** What the outbox must know about these messages. */
 export const CHILD_MESSAGES: Readonly<Record<string, MessageRules>> = {
   [ASK_CHILD]: { givenUp: logUnreachable },
   [CANCEL_CHILD]: { failed: logUnanswered },

@@ -125,10 +125,7 @@ export function hasOtherReceiver(step: StepRecord, to: string): boolean {
   return hasAnswer && step.to !== undefined && step.to !== to;
 }
 
-/**
- * Returns the arguments of `CANCEL_CHILD` and `ASK_CHILD`.
- * @param parent - null if the step wants no answer
- */
+/** Returns the arguments of `CANCEL_CHILD` and `ASK_CHILD`. A `parent` of null wants no answer. */
 function questionOf(head: Head, step: StepRecord, parent: Parent | null): unknown[] {
   // A receiver without a record of a recent call would say that the call has not committed. If a child has
   // started, that is wrong, so the call counts as too old for this answer.
@@ -147,10 +144,7 @@ export function cancelChild(parts: SendingParts, head: Head, step: StepRecord, a
   parts.outbox.addSystemMessage(step.to!, CANCEL_CHILD, questionOf(head, step, parent));
 }
 
-/**
- * Asks whether the run's children still exist, if that is due. Returns when it is due next, and stores that
- * time as the run's `asksMs`. Returns undefined if the run has no children.
- */
+/** Asks whether the run's children still exist, if that is due. Stores and returns its next time, if any. */
 export function askChildren(parts: SendingParts, run: Run): number | undefined {
   const { nowMs } = parts;
   let atMs = run.children.size === 0 ? undefined : (run.head.asksMs ?? nowMs + SHORTEST_PAUSE_MS);

@@ -53,7 +53,6 @@ export function addCommand(task: Task, changes: TaskChanges, command: TaskComman
   }
 }
 
-/** Whether `retry` would change something. */
 function canRetry(task: Task): boolean {
   const run = task.run!;
   return run.head.status === 'stuck' || run.openSteps().some((step) => isFailing(step) || awaitsPermit(step));

@@ -15,7 +15,6 @@ import type { KeyParts } from '../../state/index.ts';
 
 export const NOT_STORED = 'its result could not be stored';
 
-/** The pauses before the first turn of a process whose predecessors could not write. */
 const FIRST_PAUSE_MS = 10;
 const LONGEST_PAUSE_MS = 250;
 
@@ -39,7 +38,6 @@ export class FailedWrites {
     this.#key = key;
   }
 
-  /** What the host knows of this key. */
   get known(): LostWrites | undefined {
     return this.#all.get(this.#key);
   }

@@ -18,7 +18,6 @@ import { hasAttempts } from '../steps/step-machine.ts';
 import type { Run } from './run.ts';
 import type { Head } from './run-machine.ts';
 
-/** The history has the last steps of each run, up to this many. */
 const KEPT_STEPS = 50;
 
 /**
@@ -81,7 +80,6 @@ export function markRerun(feeds: Feeds, task: string, run: string, rerunAs: stri
   for (const one of runs) feeds.append(historyOf(task), one.run === run ? { ...one, rerunAs } : one);
 }
 
-/** For `task.runs()`. */
 export function pastRuns(feeds: Feeds, task: string, keep: number): PastRun[] {
   const runs = keep === 0 ? [] : endedRuns(feeds, task).slice(-keep);
   return runs.map(({ run, startedMs, stoppedMs, error, past }) => ({

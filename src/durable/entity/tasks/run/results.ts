@@ -23,7 +23,7 @@ export interface Failure {
   readonly kind: 'transient' | 'final' | 'lost' | 'revoked';
 }
 
-/** Why a run is stuck: it keeps its record, and waits for an operator or for new code. */
+/** Why a run is stuck. */
 export interface Problem {
   readonly text: string;
   /** The label of the step, if one is at fault. */

@@ -33,7 +33,6 @@ export type CancelPhase = 'none' | 'requested' | 'thrown';
 export const cancelPhaseOf = ({ cancel }: Head): CancelPhase =>
   cancel === undefined ? 'none' : cancel.isThrown ? 'thrown' : 'requested';
 
-/** Whether the run is open, and not stuck. */
 export const isActive = ({ status }: Head): boolean => status === 'running' || status === 'waiting';
 
 /** How a run has ended. A run with an error has failed. `step` is the label of the step that threw it. */
@@ -75,7 +74,7 @@ export type RunEvent =
   | ({ readonly type: 'finish'; readonly nowMs: number } & RunEnd)
   /** This many runs are now queued behind this one. */
   | { readonly type: 'queue'; readonly length: number }
-  /** The parent, a run that has started this one with `call()`, no longer waits for the outcome. */
+  /** The parent no longer waits for the outcome. */
   | { readonly type: 'lose parent' }
   /** A later run of this task has ended uncancelled, so the task leaves `cancelledTasks`. */
   | { readonly type: 'allow start'; readonly task: string }
@@ -104,7 +103,6 @@ export const RUN_EVENTS: Readonly<Record<RunEvent['type'], readonly RunStatus[]>
 
 export type NewRun = QueuedRun & Pick<Head, 'rules' | 'hasArgsApart'>;
 
-/** Returns the head of a run that begins now. */
 export function firstHead(name: string, { trace, ...run }: NewRun, nowMs: number): Head {
   return { name, status: 'running', startedMs: nowMs, ...run, wakeMs: nowMs, ...(trace && { trace }) };
 }

@@ -52,7 +52,7 @@ export class Run {
   readonly open = new Set<number>();
   /** The same for scopes. */
   readonly openScopes = new Set<number>();
-  /** The indexes of the calls that wait for a child, the run that their receiver has started. */
+  /** The indexes of the calls that wait for a child. */
   readonly children = new Set<number>();
   /** The indexes of the steps that the next commit must look at. `../steps/agenda.ts` empties this set. */
   readonly touched = new Set<number>();
@@ -83,7 +83,6 @@ export class Run {
    * ends, no search finds the runner-up: the next failed step whose record changes takes its place.
    */
   #failing: StepRecord | undefined;
-  /** The `order` for the next step that ends. The task's function gets the results in that order. */
   #nextOrder = 0;
 
   /** @param all - the latest record of each step, including those in the feed, in the order of `index` */
@@ -129,7 +128,6 @@ export class Run {
     return indexes.filter((index) => this.open.has(index)).map((index) => this.steps[index]!);
   }
 
-  /** Returns the open step with this label. */
   findOpen(label: string | undefined): StepRecord | undefined {
     return this.openSteps().find((step) => labelOf(step) === label);
   }
@@ -154,7 +152,6 @@ export class Run {
     this.#record(step);
   }
 
-  /** Returns the new record of the step. */
   changeStep(index: number, event: Exclude<StepEvent, { type: 'end' }>): StepRecord {
     const step = nextStep(this.steps[index]!, event);
     // `reopen` makes an ended step open again. If the record of its end reached the feed after this one, it

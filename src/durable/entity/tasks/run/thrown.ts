@@ -1,7 +1,4 @@
-/**
- * What is stored of an error: of a step's last attempt, and of a failed run. Also the error that a body gets
- * from a step's record.
- */
+/** What is stored of the error of an attempt or a run, and the error that a body gets from that record. */
 import { isError, messageOf, nameOf, ReplyError, StepFailedError, stackOf } from '../../../../core/errors.ts';
 import { cut } from '../../../../core/term/print.ts';
 import { showData } from '../../../../core/term/value-text.ts';
@@ -58,10 +55,7 @@ export function thrownOf(error: unknown, { kind }: AttemptPlan): Thrown | undefi
 
 export type RunFailure = RunEnd & { readonly stack: string | undefined };
 
-/**
- * Returns what is stored of the error with which a body has ended.
- * @param label - of the last step that has thrown into the body
- */
+/** For the error with which a body has ended. `label` names the last step that has thrown into it. */
 export function failureOf(run: Run, error: Error, label: string | undefined): RunFailure {
   // The tools know a cancelled run by this code, also if its body has wrapped the cancellation.
   const isCancelled = run.cancelPhase !== 'none' || isCancellation(error);

@@ -32,10 +32,7 @@ const MAX_THROWS = 10_000;
 
 const USE_SHIELD = 'If that is a cleanup, put it into scope(name, fn, { shield: true })';
 
-/**
- * Tells open steps that they are cancelled.
- * @param attempts - undefined if the run's body has not begun in this process
- */
+/** Tells open steps that they are cancelled. `attempts` is undefined if the body has not begun here. */
 export function interrupt(
   { parts }: TaskOwner,
   run: Run,

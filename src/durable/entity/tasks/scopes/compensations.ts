@@ -39,7 +39,6 @@ export class Compensations {
     this.#attempts = attempts;
   }
 
-  /** Holds a gate until `release`. */
   hold(gate: StepRecord): void {
     this.#gates.add(gate.index);
   }

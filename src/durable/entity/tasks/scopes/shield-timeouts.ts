@@ -10,7 +10,6 @@ import type { Run } from '../run/run.ts';
 import { awaitsChild, hasAttempts, isFailing, phaseOf } from '../steps/step-machine.ts';
 import { isCancelled, isShielded, scopeAround, timeoutOf } from './scope-machine.ts';
 
-/** A queue, or a compensation that waits for its siblings. */
 type Delay = 'queue' | 'siblings';
 
 /** Siblings delay only the scope of the gate, because they may belong to a shield further out. */

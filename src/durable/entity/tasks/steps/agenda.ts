@@ -77,12 +77,10 @@ export class Agenda {
     }
   }
 
-  /** Drops the timer of a step that no longer waits for its time. */
   forget(step: StepRecord): void {
     if (timeOf(step) !== undefined) this.#timers = without(this.#timers, timerKeyOf(step));
   }
 
-  /** Takes back a step that goes on waiting. */
   keep(step: StepRecord, condition?: Condition): void {
     if (condition !== undefined) this.#conditions.set(step.index, condition);
     if (timeOf(step) !== undefined) this.#timers = withValue(this.#timers, timerKeyOf(step), step);

@@ -15,7 +15,6 @@ import { StepScope } from '../../state/scopes.ts';
 import type { Retry } from '../definition.ts';
 import type { RowReads } from '../rows/row-reads.ts';
 
-/** What the warnings need to know of the attempt's step. */
 export interface Watched extends TracedStep {
   readonly fullKey: string;
   readonly retry: Retry;

@@ -29,7 +29,6 @@ import { framesOf } from '../run/thrown.ts';
 import { AttemptScope, type Watched } from './attempt-scope.ts';
 import { checkResponse, resultOfStep, whyUnstorable } from './unstored.ts';
 
-/** The log names a function that still runs this long after its cancellation. */
 const CANCEL_WARNING_MS = 60_000;
 
 /** What an attempt runs, with the facts about its step that warnings and traces need. */
@@ -66,7 +65,6 @@ export class Attempt {
    * begin, and discards a failure when the process leaves.
    */
   outcome: Result | Failure | undefined;
-  /** What the body has asked for: the function or the call, and its retry policy. */
   readonly plan: AttemptPlan;
   hasBegun = false;
   /** The piece of background work in which its function begins. 0 for a call. */
@@ -88,11 +86,9 @@ export class Attempt {
    * it is `givenUp`, the function's commits are refused. The task's body may set that too.
    */
   readonly scope: AttemptScope;
-  /** The data of `withContext()` that the run has kept from its start. */
   readonly #context: CallContext | undefined;
   /** For the timeout. Without a timeout, for the warning after a cancellation. */
   #timer: TimerHandle | undefined;
-  /** Set by `begin`. */
   #warn: Watched['warn'] | undefined;
 
   /** @param ended - called when the attempt has its outcome */
@@ -213,10 +209,7 @@ export class Attempt {
     if (this.hasBegun) this.#warnIfIgnored('Pass on its signal');
   }
 
-  /**
-   * Warns later if the function still runs. An attempt with a timeout has a timer already, and will end. Call
-   * this only for an attempt that has begun.
-   */
+  /** Call this only after `begin`. An attempt with a timeout has a timer already, and will end. */
   #warnIfIgnored(cure: string): void {
     const text = `still runs a minute after its cancellation. ${cure}, or give it a timeout`;
     if (this.outcome === undefined)

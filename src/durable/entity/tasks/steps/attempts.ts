@@ -47,7 +47,6 @@ const PAUSED_MS = 100;
 export class Attempts implements Room {
   /** Undefined until a step of this run needs a limiter. */
   permits: StepPermits | undefined;
-  /** The steps that are due but may not begin: the key is about to move, or too many calls are open. */
   readonly held: HeldSteps;
   /** Undefined unless the task has the option `perNode`. */
   readonly slots: StepSlots | undefined;
@@ -81,9 +80,8 @@ export class Attempts implements Room {
 
   /** Whether the run needs its process: for open or held attempts, or a permit that awaits a slot. */
   get areUnderWay(): boolean {
-    return (
-      this.#open.size > 0 || this.held.isAny || (this.slots?.isAny === true && this.permits?.isAny === true)
-    );
+    if (this.#open.size > 0 || this.held.isAny) return true;
+    return this.slots?.isAny === true && this.permits?.isAny === true;
   }
 
   // ---- 1. Prepare ----
@@ -101,10 +99,7 @@ export class Attempts implements Room {
     else this.#prepare(index, plan, slot);
   }
 
-  /**
-   * This can make the run stuck. The new attempt then needs no cleanup here, because `markStuck` calls
-   * `dropAll`, which takes it out of `#open` with all others.
-   */
+  /** This can make the run stuck, and `markStuck` then drops the new attempt with all others. */
   #prepare(index: number, plan: AttemptPlan, slot: Slot | undefined): void {
     const run = this.#run;
     const { parts, wake } = this.#owner;
@@ -145,10 +140,7 @@ export class Attempts implements Room {
     }
   }
 
-  /**
-   * Admits the attempt if the answer is `runs`. After `waits`, the attempt stays in `#open`, and `deaths`
-   * calls `resume` later. After `stuck`, for a step in a crash loop, `markStuck` drops the attempt.
-   */
+  /** After `waits`, the attempt stays open until `deaths` calls `resume`. `stuck` means a crash loop. */
   #askCrashCounts(index: number, attempt: Attempt): void {
     const run = this.#run;
     const { deaths, parts } = this.#owner;
@@ -231,14 +223,11 @@ export class Attempts implements Room {
       trace: run.head.trace,
       room: this,
       idempotencyKey: stepKeyOf(run.head, step),
-      // The advice for a step that needs a context and has none. Only a task with code has attempts.
       noContext: run.context ? undefined : task.code!.keepsContext ? STARTED_WITHOUT : ADD_CONTEXT,
-      warn: (warning, text) =>
-        parts.life.report(
-          warning,
-          `the step "${name}" of the task "${task.name}" of ${parts.fullKey} ${text}`,
-          { task: task.name, step: labelOf(step) },
-        ),
+      warn: (warning, text) => {
+        const line = `the step "${name}" of the task "${task.name}" of ${parts.fullKey} ${text}`;
+        parts.life.report(warning, line, { task: task.name, step: labelOf(step) });
+      },
     });
   }
 
@@ -303,11 +292,8 @@ export class Attempts implements Room {
       return false;
     }
     attempt.mayBeDuplicate = mayHaveChild(step);
-    this.#run.changeStep(step.index, {
-      type: 'call',
-      to,
-      attempted: beforeAttempt(this.#owner.system, step),
-    });
+    const attempted = beforeAttempt(this.#owner.system, step);
+    this.#run.changeStep(step.index, { type: 'call', to, attempted });
     return true;
   }
 
@@ -373,10 +359,7 @@ export class Attempts implements Room {
 
   // ---- The end ----
 
-  /**
-   * Aborts the attempt of a step, and ignores its outcome.
-   * @param reason - a function, because few attempts still run by then, and the stack of an error takes time
-   */
+  /** Aborts an attempt, and ignores its outcome. `reason` is lazy, because an error's stack takes time. */
   drop(index: number, reason: () => Error): void {
     const attempt = this.#open.get(index);
     if (attempt?.outcome === undefined) attempt?.giveUp(reason());

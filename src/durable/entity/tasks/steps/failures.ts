@@ -83,17 +83,13 @@ function countFailure(
   return undefined;
 }
 
-/**
- * Returns the milliseconds until the next attempt, or undefined if this failure was the last one.
- * @param step - the record before this failure is counted
- */
+/** For the record before this failure. Returns milliseconds, or undefined if no retry follows. */
 function pauseBeforeRetry(
   step: StepRecord,
   { retry }: AttemptPlan,
   { error, kind }: Failure,
   nowMs: number,
 ): number | undefined {
-  // `forgiven` are the failures before an operator's last retry.
   const failures = (step.failures ?? 0) + 1 - (step.forgiven ?? 0);
   // One outage of the storage must make no run stuck, even with `retries: 0`.
   const isSpared = kind === 'lost' && step.wasLost !== true;

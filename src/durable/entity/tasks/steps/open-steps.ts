@@ -8,8 +8,7 @@
  * its index is added to `run.touched`: by a change of its record, the end of its attempt, the release of a
  * held step, or the body reaching it.
  *
- * A plain step that is due goes from `#lookAt` down to `#attempt`, and then to `attempts.ts`. The other
- * cases:
+ * A plain step that is due goes from `#lookAt` to `#attempt`, and on to `attempts.ts`. The other cases:
  *
  * - A step may be held, or wait for a permit or a slot (`../admission/`). A compensation waits for the other
  *   steps of its run (`../scopes/compensations.ts`). No such delay uses up a shield's time.
@@ -73,7 +72,6 @@ export class OpenSteps {
     this.#firstNew = run.steps.length;
   }
 
-  /** Whether an attempt has ended, a time has come, or a held step may begin. */
   get hasNews(): boolean {
     const { hasOutcomes, held, slots } = this.attempts;
     if (hasOutcomes) return true;

@@ -113,10 +113,7 @@ export type StepEvent =
       /** Whether a refused call gets a new idempotency key, although it may have committed. */
       readonly isForced?: boolean;
     }
-  /**
-   * An unstored step becomes due again. `isPassed`: the body has begun further steps since its end. `scope`:
-   * the innermost scope around it that has not ended.
-   */
+  /** `isPassed`: the body has begun steps since this unstored one. `scope`: the innermost open one. */
   | {
       readonly type: 'reopen';
       readonly nowMs: number;
@@ -155,7 +152,6 @@ export const STEP_EVENTS: Readonly<Record<StepEvent['type'], readonly StepPhase[
   end: OPEN,
 };
 
-/** The fields that a step loses at its end. */
 const WHILE_OPEN = [
   'dueMs',
   'sinceMs',

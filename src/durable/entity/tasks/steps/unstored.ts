@@ -27,7 +27,6 @@ import { checkRoom, type Result, type Room, weighed } from '../run/results.ts';
 export const whyUnstorable = (cause: unknown): string =>
   short(cause instanceof BeamishError ? cause.message : `its result: ${messageOf(cause)}`);
 
-/** Returns the result of a step whose function has returned this value. */
 export function resultOfStep(value: unknown, room: Room): Result {
   try {
     return weighed(value, room);
