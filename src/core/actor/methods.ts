@@ -5,8 +5,7 @@ function holdersOf(handlers: object): object[] {
   const holders = [handlers];
   for (;;) {
     const next: object | null = Object.getPrototypeOf(holders.at(-1)!);
-    // The root is not compared with `Object.prototype`, because the object may come from another realm, such
-    // as a `vm` context.
+    // The root is not compared with `Object.prototype`: the object may come from another realm, such as `vm`.
     if (next === null || Object.getPrototypeOf(next) === null) return holders;
     holders.push(next);
   }
@@ -24,8 +23,7 @@ export function methodsOf(handlers: object): ReadonlyMap<string, unknown> {
 }
 
 /**
- * Returns a method that an instance has from its class. Callers cannot reach `constructor` and the methods of
- * every object.
+ * Returns a method of an instance's class. Callers cannot reach `constructor` and the methods of `Object`.
  */
 export function inheritedMethod(handlers: Readonly<Record<string, unknown>>, method: string): unknown {
   if (method === 'constructor') return undefined;

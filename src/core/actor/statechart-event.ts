@@ -32,8 +32,7 @@ function withType(
   if (typeof name !== 'string' || name === '' || name === '*' || name.startsWith('xstate.')) return undefined;
   if (fields === undefined) return { type: name };
   const isMap = fields instanceof Map;
-  // A plain object with a text type is an event already. Maps, and objects whose type is an atom, are
-  // converted.
+  // A plain object with a text type is an event. Maps, and objects whose type is an atom, are converted.
   if (!isMap && !(fields instanceof AtomMap) && fields.type === name) return fields as AnyEventObject;
   return { ...(isMap ? fieldsOf(fields) : fields), type: name };
 }

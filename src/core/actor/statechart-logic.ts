@@ -21,10 +21,7 @@ export type LogicEvent<Logic extends StatechartLogic> = Parameters<Logic['transi
 
 export type LogicSnapshot<Logic extends StatechartLogic> = ReturnType<Logic['transition']>;
 
-/**
- * Machines of another version of XState do not tell whether their input is required, so it counts as
- * optional.
- */
+/** Machines of another XState version do not tell whether their input is required, so it is optional. */
 export type LogicInput<Logic extends StatechartLogic> = Logic extends AnyActorLogic
   ? InputFrom<Logic>
   : Parameters<Logic['getInitialSnapshot']>[1];

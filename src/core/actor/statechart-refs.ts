@@ -112,10 +112,7 @@ export function withoutActors<T>(data: T, paths: ReadonlyMap<AnyActorRef, ActorP
   }) as T;
 }
 
-/**
- * Takes a tenth of the time of `replaceInside`. Most machines have no references, but save their state after
- * each event.
- */
+/** Ten times as fast as `replaceInside`. Most machines have no references, but save after each event. */
 function holdsActor(value: unknown): boolean {
   if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return false;
   if (Array.isArray(value)) return value.some(holdsActor);
@@ -124,10 +121,7 @@ function holdsActor(value: unknown): boolean {
   return items.some(holdsActor);
 }
 
-/**
- * Returns where `target` is inside of `value`: `.order.stock`, or `[0]`. Returns undefined if it is not
- * there.
- */
+/** Returns where `target` is inside of `value`: `.order.stock`, `[0]`, or undefined if it is not there. */
 function pathTo(target: object, value: unknown, seen = new Set<unknown>()): string | undefined {
   if (value === target) return '';
   if (typeof value !== 'object' || value === null || seen.has(value)) return undefined;

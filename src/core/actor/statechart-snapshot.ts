@@ -70,8 +70,7 @@ export function replaceInside<T extends object>(
 }
 
 /**
- * Returns a changed copy of an array, set, map or plain object. Returns undefined for any other value, and if
- * `change` does.
+ * Returns a changed copy of an array, set, map or plain object. Otherwise, or if `change` does, undefined.
  */
 function rebuilt(
   value: object,

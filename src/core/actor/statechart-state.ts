@@ -120,10 +120,7 @@ export class MachineState {
     return timer;
   }
 
-  /**
-   * XState passes only a function to its clock, and not the event. So we note the event when XState schedules
-   * it.
-   */
+  /** XState passes its clock only a function. So we note the event when XState schedules it. */
   #noteEvents({ scheduler }: AnyActorRef['system']): void {
     const { schedule } = scheduler;
     scheduler.schedule = (source, target, event, delayMs, id) => {
@@ -153,8 +150,7 @@ export class MachineState {
     const isFirst = !this.#snapshots.has(actor);
     const last = this.#snapshots.get(actor);
     this.#snapshots.set(actor, snapshot);
-    // The first snapshot of a child needs no report, because the snapshot of its parent changes at the same
-    // time.
+    // A child's first snapshot needs no report, because the snapshot of its parent changes at the same time.
     if (!isFirst && last !== snapshot) this.#options.changed();
   }
 
@@ -304,8 +300,7 @@ function isWorking(actor: AnyActorRef): boolean {
   if (actor.getSnapshot().status !== 'active') return false;
   const children = childrenOf(actor);
   if (children !== undefined) return Object.values(children).some(isWorking);
-  // Logic from XState's `fromTransition` has no `start`. It only reacts to events, and never sends one by
-  // itself.
+  // Logic from XState's `fromTransition` has no `start`. It only reacts to events, and sends none by itself.
   return typeof (actor as Partial<Actor<AnyActorLogic>>).logic?.start === 'function';
 }
 

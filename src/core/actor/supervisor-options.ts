@@ -55,7 +55,6 @@ export interface SupervisorSettings extends Required<Omit<SupervisorOptions, 'on
   readonly isolatesAdded: boolean;
 }
 
-/** Checks the options, and fills in the defaults. */
 export function settingsOf(options: SupervisorOptions): SupervisorSettings {
   checkOptions('', options, ['strategy', 'intensity', 'period', 'maxBackoff', 'onGiveUp']);
   const { strategy = 'one_for_one', period = 5_000, maxBackoff = 0, onGiveUp } = options;

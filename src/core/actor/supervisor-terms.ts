@@ -55,10 +55,7 @@ export function idOf(term: unknown): string {
   return textOf(term) ?? inspectTerm(term);
 }
 
-/**
- * Reads the old form of a spec: `{Id, {M, F, A}, Restart, Shutdown, Type, Modules}`. DynamicSupervisor leaves
- * out the id.
- */
+/** Reads the old spec `{Id, {M, F, A}, Restart, Shutdown, Type, Modules}`. DynamicSupervisor omits the id. */
 function fieldsOfTuple({ length, elements }: Tuple): Record<string, unknown> | undefined {
   if (length !== 5 && length !== 6) return undefined;
   const [start, restart, shutdown] = elements.slice(length - 5);

@@ -443,8 +443,7 @@ class Supervisor {
       terminate_child: async (id: unknown) => done(await this.#terminate(id)),
       restart_child: async (id: unknown) => result(await this.#restart(id)),
       delete_child: (id: unknown) => done(this.#delete(id)),
-      // Only the dashboard sends this request. Unlike `restart_child`, it also works for children without an
-      // id.
+      // Only the dashboard sends this request. Unlike `restart_child`, it works for children without an id.
       replace_child: async (pid: unknown) => result(await this.#replace(pid)),
       get_childspec: (id: unknown) => {
         const child = id instanceof Pid ? supervision.byPid(id) : this.#find(id);

@@ -82,10 +82,7 @@ export class SysDebug {
     return this.#log?.events ?? [];
   }
 
-  /**
-   * The debug options for `sys:get_status/1`. They do not contain `log`, because only OTP itself knows the
-   * form of `log`.
-   */
+  /** The debug options for `sys:get_status/1`. They lack `log`, because only OTP itself knows its form. */
   get options(): readonly Tuple[] {
     return this.#trace ? [tuple(atom('trace'), true)] : [];
   }

@@ -32,22 +32,13 @@ const OK = atom('ok');
 const ERROR = atom('error');
 const RUNNING = atom('running');
 const SUSPENDED = atom('suspended');
-/**
- * To Erlang's tools, every actor looks like a process of gen_server, Erlang's module for processes that
- * answer calls.
- */
+/** To Erlang's tools, every actor looks like a process of gen_server. */
 const GEN_SERVER = atom('gen_server');
 const PROBE = atom('beamish_probe');
-/**
- * How long `expectsOk` waits for an answer. This is less than the 5,000 ms that `sys:get_state/1` waits for
- * our answer.
- */
+/** How long `expectsOk` waits for an answer: less than the 5,000 ms that `sys:get_state/1` waits for us. */
 const PROBE_MS = 2_000;
 
-/**
- * Whether a message is `{system, {Pid, Tag}, Request}`, as the functions of `sys` and `gen_server:stop/1`
- * send it.
- */
+/** Whether a message is `{system, {Pid, Tag}, Request}`, as `sys` and `gen_server:stop/1` send it. */
 export function isSystemRequest(message: Tuple): boolean {
   const { elements } = message;
   if (elements[0] !== SYSTEM || elements.length !== 3) return false;

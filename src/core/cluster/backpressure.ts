@@ -14,11 +14,10 @@ export class Backpressure {
   }
 
   /**
-   * Resolves when fewer bytes are queued for a node than `limits.highWaterBytes`, or when the node cannot be
-   * reached. It never resolves before the next turn of the event loop, so a sender that waits in a loop does
-   * not block the program.
-   * @throws OptionsError if `nodeName` is not a node name; or the reason of an abort signal that is aborted
-   *   first
+   * Resolves when less than `limits.highWaterBytes` is queued for a node, or when the node cannot be reached.
+   * It never resolves before the next turn of the event loop, so a sender that waits in a loop does not block
+   * the program.
+   * @throws OptionsError if `nodeName` is not a node name; or the reason of the first aborted signal
    */
   async drained(nodeName: string, ...signals: Signals): Promise<void> {
     if (typeof nodeName !== 'string' || !isNodeName(nodeName))

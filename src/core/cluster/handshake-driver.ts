@@ -12,14 +12,10 @@ export interface HandshakeQuestions {
    * it, and `alive` asks it whether this connection replaces the existing connection.
    */
   decide(peerName: string): 'ok' | 'ok_simultaneous' | 'nok' | 'not_allowed' | 'alive';
-  /**
-   * Chooses the name of a node that has no name yet and asks this node for one. Returns undefined to refuse
-   * that node.
-   */
+  /** Chooses the name of a node that asks this node for one. Returns undefined to refuse that node. */
   giveName(host: string): { readonly name: string; readonly creation: number } | undefined;
   /**
-   * Calls `decide`, at once or later: whether the connection that this node opens replaces the one that the
-   * peer still has.
+   * Calls `decide`, at once or later: whether our new connection replaces the one that the peer still has.
    */
   stillWanted(decide: (isWanted: boolean) => void): void;
   /** Whether this node wants no repair of its connection to the peer (`goodbye.ts`). */

@@ -371,10 +371,7 @@ function pidOrName(target: Pid | RemoteName): Pid | Atom {
   return target instanceof Pid ? target : target.name;
 }
 
-/**
- * Writes an exit signal. The signal must always be sent, so a reason that cannot be encoded is replaced by a
- * text.
- */
+/** Writes an exit signal. It must always be sent, so a text replaces a reason that cannot be encoded. */
 function writeReason(connection: Connection, reason: unknown, original: unknown, write: WriteReason): void {
   try {
     write(connection, reason);

@@ -1,8 +1,7 @@
 /**
  * The unsent bytes of a connection. After each frame that an encoder appends to `writer`, the connection
- * calls `wrote()`. The frames of one turn of the event loop are sent with one write at its end, or earlier
- * if they are many. Long messages are sent in fragments, which come from the `BulkQueue`, some in each
- * turn.
+ * calls `wrote()`. The frames of one turn of the event loop leave in one write at its end, or earlier if they
+ * are many. Long messages leave in fragments from the `BulkQueue`, some in each turn.
  */
 import type { Clock, TimerHandle } from '../platform/clock.ts';
 import type { Stream } from '../platform/streams.ts';
@@ -32,8 +31,7 @@ const EARLY_FRAMES = 32;
 const SPACE_BYTES = 64 * 1024;
 const FIRST_BYTES = 64 * 1024;
 /**
- * If a very long frame has made the writer's buffer larger than this, the buffer goes back to the pool
- * afterwards.
+ * If a very long frame has made the writer's buffer larger than this, it goes back to the pool afterwards.
  */
 const LONG_BYTES = 1024 * 1024;
 /**
@@ -50,10 +48,7 @@ const SHARED_BULK_BYTES = 257 * 1024;
 const SHARED_PAUSE_MS = 1;
 /** `SHARED_BULK_BYTES` applies for this time after each such message. */
 const SHARED_FOR_MS = 25;
-/**
- * While more than `limits.highWaterBytes` are unsent, we check in this interval, because the stream may not
- * report `drain`.
- */
+/** Above `limits.highWaterBytes`, we check in this interval, because the stream may not report `drain`. */
 const CHECK_MS = 10;
 
 export class SendBuffer {
@@ -140,10 +135,7 @@ export class SendBuffer {
     return this.#bulkBytes > 0 && !this.#isFull && !this.#isClosed && this.#pauseTimer === undefined;
   }
 
-  /**
-   * Returns false if more than `limits.highWaterBytes` are unsent. `drained` is called when fewer bytes are
-   * unsent again.
-   */
+  /** Returns false above `limits.highWaterBytes` of unsent bytes. `drained` is called when they are fewer. */
   wrote(): boolean {
     if (this.#isClosed) {
       this.#clearWriter();
@@ -183,10 +175,8 @@ export class SendBuffer {
   }
 
   /**
-   * Called when the stream has sent everything, and every `CHECK_MS` while more than `limits.highWaterBytes`
-   * are unsent.
-   * @param hasSpace - true if the stream has reported `drain`. While it switches, it may still have bytes
-   *   then
+   * Called when the stream has sent everything, and every `CHECK_MS` above `limits.highWaterBytes`.
+   * @param hasSpace - the stream has reported `drain`. While it switches, it may still have bytes then
    */
   drain(hasSpace = false): void {
     this.#prepareWriter();
@@ -275,10 +265,9 @@ export class SendBuffer {
   }
 
   /**
-   * Makes space in `writer` after a write. If the stream still reads from a buffer that is almost full, the
-   * writer gets a new buffer.
-   * @param expectedBytes - the probable size of the next write. Growing the new buffer later would copy all
-   *   bytes
+   * Makes space in `writer` after a write. If the stream still reads from an almost full buffer, the writer
+   * gets a new one.
+   * @param expectedBytes - the probable size of the next write. Growing later would copy all bytes
    */
   #prepareWriter(expectedBytes = 0): void {
     const { writer } = this;

@@ -26,10 +26,7 @@ interface SessionOwner {
   silent(): void;
 }
 
-/**
- * The state of a connection after both sides have proven the cookie. Ticks keep an idle connection alive and
- * detect a silent peer.
- */
+/** The state of a connection after both sides have proven the cookie. Its ticks detect a silent peer. */
 export class Session {
   readonly peer: PeerNode;
   readonly given: UpAction['given'];

@@ -1,7 +1,6 @@
 /**
- * Signals (messages, links, monitors, exits) to a node that is not connected yet. `WaitingSignals` queues
- * them until the connection is up. `Snapshots` copies the messages, because the sender may change a message
- * meanwhile.
+ * Messages and signals to a node that is not connected yet. `WaitingSignals` queues them until the connection
+ * is up. `Snapshots` copies the messages, which their sender may change meanwhile.
  */
 import { EncodeError } from '../errors.ts';
 import type { Limits } from '../platform/limits.ts';

@@ -30,9 +30,8 @@ export const LONGEST_BACKOFF_MS = 60_000;
 /** The longest backoff for a node that is away. It ends before the next poll of a strategy. */
 export const AWAY_BACKOFF_MS = 4_000;
 /**
- * If no attempt has ended for this long, the oldest attempts no longer count against
- * `limits.connectAttempts`. Otherwise attempts with forged names, which get no answer, would block real
- * nodes.
+ * If no attempt has ended for this long, the oldest no longer count against `limits.connectAttempts`.
+ * Otherwise unanswered attempts with forged names would block real nodes.
  */
 export const SLOW_MS = 500;
 /** A connection that is lost sooner than this counts as one more failure. */
@@ -92,10 +91,7 @@ export class ConnectQueue {
   readonly #limits: Limits;
   readonly #between: (min: number, max: number) => number;
   readonly #entries = new Map<string, Entry>();
-  /**
-   * The names that wait for an attempt: first those that were found at least twice since their last attempt,
-   * then the others.
-   */
+  /** The names that wait for an attempt. Those found at least twice since their last attempt come first. */
   readonly #waiting = [new Set<Entry>(), new Set<Entry>()] as const;
   /** The latest attempt is the last. */
   readonly #trying = new Set<Entry>();
@@ -196,9 +192,8 @@ export class ConnectQueue {
   }
 
   /**
-   * Returns when `take` can return this name at the earliest, or undefined if the name does not wait for an
-   * attempt. Unlike `wakeAtMs`, this does not look at the other names, because it is called whenever a name
-   * is found again.
+   * Returns when `take` can first return this name, or undefined if it waits for no attempt. Unlike
+   * `wakeAtMs`, this ignores the other names, because it is called whenever a name is found again.
    */
   tryAtMs(name: string): number | undefined {
     const entry = this.#entries.get(name);

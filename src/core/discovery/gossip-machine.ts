@@ -12,10 +12,7 @@
 import type * as XState from 'xstate';
 import { backoffMs } from '../platform/wait.ts';
 
-/**
- * The first heartbeats are sent at these times after the socket was opened, so that other nodes soon find a
- * new node.
- */
+/** The first heartbeats go out at these times after the socket has opened, so a new node is found soon. */
 export const BURST_AT_MS: readonly number[] = [0, 100, 300, 700, 1_500];
 /** libcluster's shortest and longest pause between two heartbeats. */
 const MIN_HEARTBEAT_PAUSE_MS = 1;

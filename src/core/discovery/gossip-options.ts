@@ -97,8 +97,7 @@ const KNOWN = [
 ] as const;
 
 /**
- * Checks everything that does not depend on the network interfaces. `planGossip` checks the rest. @throws
- * OptionsError
+ * Checks all that does not depend on the network interfaces, which `planGossip` checks. @throws OptionsError
  */
 export function checkGossipOptions(options: GossipOptions): void {
   const { port, ifAddr, multicastIf, multicastTtl, broadcastOnly, heartbeatPause } = checkOptions(

@@ -28,8 +28,7 @@ export interface SocketPlan {
   readonly family: Family;
   readonly host: string;
   /**
-   * The interface for multicast, as Node.js expects it: an IPv4 address, or `::%eth0`. Undefined: the system
-   * chooses.
+   * The interface for multicast: an IPv4 address or `::%eth0`, as in Node.js. Undefined: the system chooses.
    */
   readonly interfaceAddress: string | undefined;
   /** Groups to join and to send to, or broadcast addresses. */

@@ -75,18 +75,14 @@ export function gossip(options: GossipOptions = {}): Strategy {
 }
 
 /**
- * The options are not properties of the strategies, because they contain secrets, and programs may print
- * their strategies.
+ * The options are no properties of the strategies: they contain secrets, and programs may print strategies.
  */
 const OPTIONS = new WeakMap<object, GossipOptions>();
 
 /** Returns undefined for other strategies. The checks of the dashboard use the options. */
 export const gossipOptionsOf = (strategy: object): GossipOptions | undefined => OPTIONS.get(strategy);
 
-/**
- * Whether the program has given a secret that is undefined or empty, often because an environment variable is
- * not set.
- */
+/** Whether the program has given an undefined or empty secret, often from an unset environment variable. */
 function lacksSecret(options: GossipOptions): boolean {
   const secrets = secretsOf(options);
   return secrets.length === 0 ? 'secret' in options : secrets.some(isBlank);

@@ -18,9 +18,8 @@ const ADDRESS_POLL_MS = 250;
 const WATCH_MS = 5_000;
 
 /**
- * Chooses the host in the name of a node whose options contain no name: the address of the interface that
- * discovery uses. Returns 127.0.0.1 if all strategies stay on this machine, or if this machine has no other
- * address.
+ * Chooses the host for a node without the option `name`: the address of the interface that discovery uses.
+ * Returns 127.0.0.1 if all strategies stay on this machine, or if it has no other address.
  */
 export async function ownHost(strategies: readonly Strategy[], host: Host): Promise<string> {
   const interfaces = interfacesOf(host);

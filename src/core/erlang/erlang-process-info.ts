@@ -1,8 +1,7 @@
 /**
- * Answers `erlang:process_info/1,2`. An actor looks like a `gen_server`, Erlang's usual kind of server
- * process. So it also has the entries `$initial_call` and `$ancestors` of a gen_server's dictionary, which
- * tools read. Heap sizes and reductions (Erlang's measure of work) are not known per process, so they are 0.
- * The memory is an estimate.
+ * Answers `erlang:process_info/1,2`. An actor looks like a `gen_server`, so its dictionary has
+ * `$initial_call` and `$ancestors`, which tools read. Heap sizes and reductions (Erlang's measure of work)
+ * are not known per process, so they are 0. The memory is an estimate.
  */
 import { dictionaryOf } from '../actor/sys.ts';
 import {
@@ -43,9 +42,7 @@ const COMMON = [
   'suspending',
 ] as const;
 
-/**
- * The items that only `erlang:process_info/2` returns. `parent` exists since OTP 25, `label` since OTP 27.
- */
+/** Items that only `erlang:process_info/2` returns. `parent` exists since OTP 25, `label` since OTP 27. */
 const OTHERS = [
   'binary',
   'catchlevel',
@@ -88,9 +85,7 @@ export class ProcessInfo {
     return process && COMMON.flatMap((item) => this.#item(process, item) ?? []);
   }
 
-  /**
-   * Returns `[]` for the registered name if the process has none, and undefined if the process is not alive.
-   */
+  /** Returns `[]` for the registered name if the process has none, and undefined if it is not alive. */
   one(pid: Pid, item: ProcessItem): Tuple | readonly [] | undefined {
     const process = this.#processes.lookup(pid);
     return process && (this.#item(process, item) ?? []);
@@ -200,10 +195,7 @@ export function currentFunctionOf(process: Process): Tuple {
   return isActorProcess(process) ? mfa('gen_server', 'loop', 7) : mfa('erlang', 'apply', 2);
 }
 
-/**
- * Returns what `proc_lib:translate_initial_call/1` returns: the function that an actor seems to have started
- * with.
- */
+/** As `proc_lib:translate_initial_call/1`, returns the function that an actor seems to have started with. */
 export function translatedInitialCallOf(process: Process): Tuple {
   return isActorProcess(process) ? mfa(process.label, 'init', 1) : mfa('proc_lib', 'init_p', 5);
 }

@@ -1,8 +1,7 @@
 /**
  * The functions of Erlang's module `erlang` that other nodes may call with `exports: { erlang: true }`.
  * Shells and monitoring tools use them to look at a node. None of these functions changes the node. As in
- * Erlang, a call fails with `badarg` if an argument is wrong, and with `undef` if the number of arguments is
- * wrong.
+ * Erlang, a wrong argument causes `badarg`, and a wrong number of them `undef`.
  */
 import { type Atom, atom } from '../term/atom.ts';
 import { AtomMap, atoms } from '../term/atom-map.ts';
@@ -83,9 +82,7 @@ class Nodes {
     this.#peers = peers;
   }
 
-  /**
-   * Returns names, or `{Name, Info}` tuples if there is a second argument, a map of the wanted information.
-   */
+  /** Returns names, or `{Name, Info}` tuples if a second argument, a map, names the wanted information. */
   list(...args: readonly unknown[]): readonly unknown[] {
     const types = args.length === 0 ? [atom('visible')] : Array.isArray(args[0]) ? args[0] : [args[0]];
     const wanted = new Set(

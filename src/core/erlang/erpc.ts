@@ -170,10 +170,7 @@ function castReason(outcome: Outcome): unknown {
   }
 }
 
-/**
- * Reads the exit reason of `erpc:execute_call/4`. Any other reason means that the process was killed or the
- * connection was lost.
- */
+/** Reads the exit reason of `erpc:execute_call/4`. Any other reason means a kill or a lost connection. */
 export function readErpcReason(ref: Ref, reason: unknown): Outcome {
   if (reason instanceof Tuple && reason.elements[0] instanceof Ref && reason.elements[0].key === ref.key) {
     const [, kind, what, stack] = reason.elements;
@@ -187,10 +184,7 @@ export function readErpcReason(ref: Ref, reason: unknown): Outcome {
   return { kind: 'signal', reason };
 }
 
-/**
- * Returns the answer of the process `rex` (see `rex.ts`): the returned or thrown value, or
- * `{badrpc, {'EXIT', Reason}}`.
- */
+/** Returns the answer of `rex`: the returned or thrown value, or `{badrpc, {'EXIT', Reason}}`. */
 export function rexResult(outcome: Outcome): unknown {
   if (outcome.kind === 'return' || outcome.kind === 'throw') return outcome.value;
   return tuple(BADRPC, tuple(EXIT_TERM, exitReason(outcome)));

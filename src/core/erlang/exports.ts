@@ -48,10 +48,7 @@ export type ExportOptions = Readonly<Record<string, ExportedModules[string] | Js
 
 /** A function with the `Self` of its process as `this`. */
 export type ExportedFunction = ((this: unknown, ...args: unknown[]) => unknown) & {
-  /**
-   * The numbers of arguments that the function accepts. Undefined for a function of the program, which
-   * accepts any number.
-   */
+  /** The accepted numbers of arguments. Undefined for a function of the program, which accepts any. */
   readonly arities?: readonly number[];
 };
 
@@ -117,10 +114,7 @@ export class Exports implements ExportedFunctions {
   readonly #modules = new Map<string, Map<string, ExportedFunction>>();
   /** Functions that every module has, even a module that exports nothing. */
   readonly #common = new Map<string, ExportedFunction>();
-  /**
-   * For each function that `json()` has marked: the same function, but with Erlang terms as arguments and
-   * result.
-   */
+  /** For each function that `json()` has marked: the same one with Erlang terms as arguments and result. */
   readonly #withTerms = new Map<ExportedFunction, ExportedFunction>();
   readonly forBeam: ExportedFunctions = {
     find: (module, fn) => {

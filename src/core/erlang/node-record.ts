@@ -4,9 +4,7 @@ import type { Process, ProcessSystem } from '../process/index.ts';
 
 const PERIOD_MS = 5_000;
 const POINTS = 120;
-/**
- * In each period, the mailboxes of at most this many processes are read. This takes less than a millisecond.
- */
+/** In each period, the mailboxes of at most this many processes are read. This takes under a millisecond. */
 const READ_PROCESSES = 20_000;
 
 interface Point {

@@ -1,7 +1,4 @@
-/**
- * The processes of a node, as `beamish ps`, `top` and `tree` show them. These commands call the functions
- * here through `beamish.ts`.
- */
+/** The processes of a node, as `beamish ps`, `top` and `tree` show them. They call through `beamish.ts`. */
 
 import { termOf } from '../actor/sys-debug.ts';
 import { messageOf } from '../errors.ts';
@@ -28,10 +25,7 @@ const SHOWN_MESSAGES = 10;
 /** Longer texts are cut to these numbers of characters. */
 const MESSAGE_CHARACTERS = 1_000;
 const STATE_CHARACTERS = 100_000;
-/**
- * Without `all`, a process that the node has started for itself is listed only if at least this many messages
- * wait for it.
- */
+/** Without `all`, a process of the node itself is listed only if at least this many messages wait for it. */
 const BEHIND_MESSAGES = 10;
 
 const ORDER: Readonly<Record<string, (process: Process) => number>> = {
@@ -65,10 +59,7 @@ interface ProcessQuery {
    * waiting messages.
    */
   readonly all: boolean;
-  /**
-   * `mailbox`, `memory` or `restarts`, the largest first. For any other text, the oldest process is the
-   * first.
-   */
+  /** `mailbox`, `memory` or `restarts`, the largest first. For any other text, the oldest process first. */
   readonly sort: string;
   readonly limit: number;
   /** Only processes whose name, actor or pid contains this text are listed. */
@@ -164,8 +155,7 @@ function rowOf(system: ProcessSystem, process: Process, globals?: GlobalNames): 
     pid: shortPid(pid),
     name,
     ...(aliases.length > 0 && { aliases }),
-    // The key of an entity, which is part of this text, may have half of a surrogate pair. It could not be
-    // sent.
+    // An entity's key, which is part of this text, may have half of a surrogate pair. It could not be sent.
     actor: label.toWellFormed(),
     status,
     mailbox: mailbox?.length ?? 0,

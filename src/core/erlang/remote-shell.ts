@@ -24,8 +24,7 @@ export const remoteShell: ExportedModules = {
     start: [
       [0],
       function () {
-        // The terminal first links itself to the process that we return, and then answers its request to
-        // print.
+        // The terminal first links to the process that we return, and then answers its request to print.
         return this.spawn((self: Self) => self.io.write(`${self.node} ${EXPLANATION}\n`));
       },
     ],

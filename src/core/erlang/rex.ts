@@ -125,10 +125,7 @@ async function stdoutToCaller(self: Self, caller: Pid): Promise<void> {
   }
 }
 
-/**
- * Returns the result, or a `badrpc` if the result cannot be encoded, so that `rex` does not crash when it
- * sends it.
- */
+/** Returns the result, or a `badrpc` if it cannot be encoded, so that `rex` does not crash on sending it. */
 function sendable(outcome: Outcome): unknown {
   const result = rexResult(outcome);
   try {

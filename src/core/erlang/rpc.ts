@@ -154,10 +154,7 @@ function isOf({ module, function: fn, args }: Mfa, stack: unknown): boolean {
   return where === module && called === fn && arity === args.length;
 }
 
-/**
- * In Erlang, the Elixir module `Shop` is called `Elixir.Shop`. Names of Erlang modules usually begin with a
- * small letter.
- */
+/** In Erlang, the Elixir module `Shop` is `Elixir.Shop`. Erlang's modules usually begin in lower case. */
 function elixirAdvice(module: string): string {
   return /^(?!Elixir\.)[A-Z]/.test(module) ? `. If it is an Elixir module, call "Elixir.${module}"` : '';
 }

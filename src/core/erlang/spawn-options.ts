@@ -52,10 +52,7 @@ const oneOf =
 const isHeapLimit = (value: unknown): boolean =>
   isCount(value) && (value === 0 || (value as number) >= MIN_HEAP_WORDS);
 
-/**
- * Whether a value of `max_heap_size` is valid: a size, or a map with a `size` and valid flags. Unknown keys
- * are ignored.
- */
+/** Whether a `max_heap_size` is a size, or a map with a `size` and valid flags. Unknown keys are ignored. */
 function isMaxHeapSize(value: unknown): boolean {
   const get = (key: string): unknown =>
     value instanceof AtomMap ? value[key] : value instanceof Map ? value.get(atom(key)) : undefined;

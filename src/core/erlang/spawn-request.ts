@@ -81,10 +81,7 @@ const DO_RELAY = atom('do_relay');
 const START = atom('start');
 const START_LINK = atom('start_link');
 
-/**
- * The process that runs `code`. Its exit reason is the answer to the caller, so it must not be logged as a
- * crash.
- */
+/** The process that runs `code`. Its exit reason answers the caller, so it must not be logged as a crash. */
 async function rpc(
   self: Self,
   code: (self: Self) => Promise<unknown>,
@@ -107,10 +104,7 @@ function isRelayOfDbg(module: Atom, fn: Atom, args: readonly unknown[]): boolean
   return (module === DBG && fn === DO_RELAY) || (first instanceof OpaqueFun && first.module === DBG);
 }
 
-/**
- * Flags of SPAWN_REPLY: the other node has linked the new process to the caller, or monitors it for the
- * caller.
- */
+/** Flags of SPAWN_REPLY: the other node links the new process to the caller, or monitors it for the caller. */
 const LINKED = 1;
 const MONITORED = 2;
 
@@ -203,8 +197,7 @@ export class Spawner implements RemoteSpawner, SpawnHandler {
     const functions = connection.isBeamish ? this.#exports : this.#exports.forBeam;
     const code =
       erpcFunction(functions, module, fn, args, failed) ??
-      // A link or a monitor tells the caller the reason. So we log the failure only if the caller has
-      // neither.
+      // A link or a monitor tells the caller the reason. So we log a failure only if the caller has neither.
       spawnedFunction(functions, [module, fn, args], linked || monitored ? () => {} : failed);
     let process: Process;
     try {

@@ -61,10 +61,7 @@ interface SystemTreeOptions {
   readonly view: NodeView;
   /** Started after `net_kernel` and `beamish`, in this order. */
   readonly services: readonly Service[];
-  /**
-   * Returns a client of the port mapper. The client that the first call returns has already registered the
-   * node.
-   */
+  /** Returns a client of the port mapper. The first call's client has already registered the node. */
   readonly makeEpmd: () => Driver;
   readonly makeDiscovery: (() => Driver) | undefined;
   readonly linkTo: (nodeName: string) => Link | undefined;
@@ -82,10 +79,7 @@ const TREE_INTENSITY = 3;
 const TREE_PERIOD_MS = 60_000;
 const RETRY_MS = 1_000;
 
-/**
- * Answers `net_adm:ping/1`, which asks whether the caller has the right cookie. The handshake has already
- * proven this.
- */
+/** Answers `net_adm:ping/1`, which asks whether the caller has the cookie. The handshake has proven that. */
 const netKernel = actor('net_kernel', () => ({
   is_auth: (_node: unknown) => atom('yes'),
 }));
@@ -133,10 +127,7 @@ export class SystemTree {
     this.#root = supervisor(SYSTEM_SUPERVISOR, { intensity: INTENSITY, period: PERIOD_MS }, () => children);
   }
 
-  /**
-   * Resolves when all system processes run. Rejects with the error of a driver that did not start; the tree
-   * has ended then.
-   */
+  /** Resolves when all system processes run. If a driver fails, ends the tree and rejects with its error. */
   start(): Promise<void> {
     return new Promise((resolve, reject) => {
       const process = this.#startRoot();
@@ -154,10 +145,7 @@ export class SystemTree {
     });
   }
 
-  /**
-   * Stops the processes of the program, then those of the node. From now on no process is started or
-   * restarted.
-   */
+  /** Stops the processes of the program, then those of the node. No process starts or restarts any more. */
   async stop(): Promise<void> {
     const { processes } = this.#options;
     this.#stopping = true;

@@ -8,10 +8,7 @@ import { Tuple, tuple } from '../term/tuple.ts';
 import { exitReason, invoke } from './erpc.ts';
 import type { ExportedFunctions } from './exports.ts';
 
-/**
- * The name of the supervisor that each node with the option `exports` has. In Elixir it is written
- * `Beamish.Tasks`.
- */
+/** The name of the supervisor that each node with the option `exports` has: `Beamish.Tasks` in Elixir. */
 const TASKS = 'Elixir.Beamish.Tasks';
 
 const NORMAL = atom('normal');
@@ -34,9 +31,7 @@ const LIMITS = { intensity: 3, period: 5_000 };
  */
 const taskSupervisor = supervisor(TASKS, LIMITS, () => []);
 
-/**
- * Starts the supervisor of tasks as a process of the program, so that `stop({ drain })` waits for its tasks.
- */
+/** Starts the supervisor of tasks as a process of the program, so that a drain waits for its tasks. */
 export function startTaskSupervisor(processes: ProcessSystem): void {
   const process = processes.start(taskSupervisor, [], { name: TASKS });
   processes.whenEnded(process, () =>

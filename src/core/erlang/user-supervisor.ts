@@ -43,7 +43,6 @@ export function userSupervisor(processes: ProcessSystem): AnyActor {
     };
     return {
       ...methods,
-      // The requests of Erlang's module `supervisor`.
       which_children: () =>
         processes
           .roots()

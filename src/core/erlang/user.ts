@@ -168,8 +168,7 @@ export function answerIoRequest(request: unknown, write: (text: string) => void)
 }
 
 /**
- * Whether `setopts` sets only values that are set already. For example, some programs set the encoding to
- * Unicode.
+ * Whether `setopts` sets only values that are set already, as when a program sets the encoding to Unicode.
  */
 function changesNothing(options: unknown): boolean {
   const known = [
@@ -192,10 +191,7 @@ function answerAll(requests: readonly unknown[], write: (text: string) => void):
   return reply;
 }
 
-/**
- * Handles `put_chars` with `[Encoding, Chars]` or `[Encoding, Module, Function, Args]`. Old releases send no
- * encoding.
- */
+/** Handles `put_chars`: `[Encoding, Chars]` or `[Encoding, M, F, Args]`. Old releases send no encoding. */
 function putChars(parts: readonly unknown[], write: (text: string) => void): unknown {
   const hasEncoding = parts.length === 2 || parts.length === 4;
   const isLatin1 = !hasEncoding || parts[0] === atom('latin1');
@@ -226,10 +222,7 @@ function applied(module: unknown, fn: unknown, args: unknown): string {
   throw new FormatError(`${inspectTerm(module)}:${inspectTerm(fn)} is not supported`);
 }
 
-/**
- * Decodes Latin-1. Bytes that are also valid UTF-8 have arrived as a string, so the string becomes bytes
- * again first.
- */
+/** Decodes Latin-1. Bytes that are also valid UTF-8 have arrived as a string, which first becomes bytes. */
 function latin1(value: unknown): string {
   if (Array.isArray(value)) return value.map(latin1).join('');
   if (typeof value === 'string' || value instanceof Uint8Array)

@@ -1,9 +1,6 @@
 import { type Channel, channel } from 'node:diagnostics_channel';
 
-/**
- * One kind of event. Code that emits many of them stores this object, because it would be slower to find it
- * by name each time.
- */
+/** One kind of event. Code that emits many stores this object, because finding it by name is slower. */
 export class EventPoint {
   readonly #telemetry: Telemetry;
   readonly #channel: Channel;
@@ -22,9 +19,8 @@ export class EventPoint {
 }
 
 /**
- * The counters and events of a node. A counter is a number with a name (`gossip.ignored.malformed`). An event
- * is a counter that is also published: on the channel `beamish:<name>` of `node:diagnostics_channel`, as
- * `{ node, ...data }`.
+ * A node's counters, such as `gossip.ignored.malformed`, and events. An event is a counter that is also
+ * published on the channel `beamish:<name>` of `node:diagnostics_channel`, as `{ node, ...data }`.
  */
 export class Telemetry {
   /** Changes once, if the node gets its name from another node. */

@@ -226,10 +226,7 @@ export interface NetworkInterface {
   readonly internal: boolean;
 }
 
-/**
- * Reports each unhandled rejection to the process whose code made the promise. Used if the option
- * `asyncContext` is on.
- */
+/** Reports each unhandled rejection to the process whose code made the promise, with `asyncContext`. */
 export interface Rejections {
   /** Starts the reports. They continue until the program ends. Several nodes of a program may call it. */
   listen(): void;
@@ -290,10 +287,7 @@ export interface WorkerOptions {
   readonly memoryMb: number | undefined;
   /** Called for each message of the worker, in order. */
   readonly received: (message: unknown) => void;
-  /**
-   * Called once, after the last message. @param why - as part of a sentence:
-   * `its thread ended with exit code 1`
-   */
+  /** Called once, after the last message. @param why - a clause: `its thread ended with exit code 1` */
   readonly ended: (why: string, error: Error | undefined) => void;
 }
 

@@ -22,10 +22,7 @@ export interface RecentLine {
   readonly level: LogLevel;
   readonly area: string;
   readonly message: string;
-  /**
-   * For how many lines this one stands: a warning or error replaces earlier ones that differ from it only in
-   * their numbers.
-   */
+  /** How many lines this stands for: a warning or error replaces earlier ones that differ only in numbers. */
   readonly count: number;
   /** When the first of these lines was written. */
   readonly sinceMs: number;
@@ -133,10 +130,7 @@ export function logTo(logger: AppLogger): Log {
   };
 }
 
-/**
- * The latest log lines, in which one line stands for all warnings or errors that differ only in their
- * numbers.
- */
+/** The latest log lines. One line stands for all warnings or errors that differ only in their numbers. */
 export class RecentLines {
   readonly #lines = new Map<string | number, RecentLine>();
   #lastMs = 0;

@@ -12,7 +12,6 @@ export interface TracedHandler {
   readonly method: string;
 }
 
-/** One attempt of a step of a task. */
 export interface TracedStep {
   readonly node: string;
   readonly entity: string;
@@ -22,17 +21,11 @@ export interface TracedStep {
   readonly attempt: number;
 }
 
-/**
- * Continues the caller's trace in the handler of a call. `platform/node/tracing.ts` does it with
- * OpenTelemetry.
- */
+/** Continues the caller's trace in the handler of a call. `node/tracing.ts` uses OpenTelemetry. */
 export interface Tracing {
   /** Returns the context of the calling code, or undefined if no span is active. */
   active(): TraceContext | undefined;
-  /**
-   * Calls `run` in a new span below `parent`, and returns its result. The span ends when the result is
-   * settled.
-   */
+  /** Calls `run` in a new span below `parent`, and returns its result. The span ends when that is settled. */
   handle(parent: TraceContext, handler: TracedHandler, run: () => unknown): unknown;
   /** Calls `run` in a span that begins a trace. */
   browserCall<T>(call: TracedHandler, run: () => T): T;

@@ -104,10 +104,7 @@ export class Answers {
     return named ?? (this.#system.sink.takesLess?.(caller.node) === true ? caller : undefined);
   }
 
-  /**
-   * Calls the listener when the caller of a term no longer waits. Returns false if that cannot be known,
-   * because the caller has no monitor.
-   */
+  /** Calls the listener when the caller of a term no longer waits. Returns false if it has no monitor. */
   whenGone(caller: Pid, tag: unknown, listener: () => void): boolean {
     const ref = aliasOf(tag) ?? tag;
     if (!(ref instanceof Ref)) return false;
@@ -216,9 +213,7 @@ export class Answers {
     system.send(caller, tuple(tag, value), from);
   }
 
-  /**
-   * A caller on an Erlang node gets `{error, What}`, because Erlang's functions return errors in this form.
-   */
+  /** An Erlang caller gets `{error, What}`, because Erlang's functions return errors in this form. */
   answerTermError(from: Answering, caller: Pid, tag: unknown, error: ReplyError): void {
     if (isOfCall(tag)) this.refuseTerm(from, caller, tag, replyReason(error));
     else {
@@ -276,9 +271,8 @@ function isEncodable(term: unknown): boolean {
 }
 
 /**
- * Returns the reference that an answer may be sent to (Erlang calls it an alias), or undefined. Erlang sends
- * it in the tail of an improper list, `[alias | Ref]`. Since OTP 26, gen_server:multi_call puts this list
- * into another one: `[[alias | Ref] | Ref2]`.
+ * Returns the alias to answer to, or undefined. Erlang sends it as `[alias | Ref]`. Since OTP 26,
+ * gen_server:multi_call sends `[[alias | Ref] | Ref2]`.
  */
 function aliasOf(tag: unknown): Ref | undefined {
   if (!(tag instanceof ImproperList)) return undefined;

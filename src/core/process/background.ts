@@ -27,7 +27,6 @@ const URGENT_CHECK_MS = 2;
 type Lane = Mailbox<() => void>;
 
 export class Background {
-  /** How many pieces wait. */
   waiting = 0;
   /** The number of the last piece that has begun. */
   piece = 0;

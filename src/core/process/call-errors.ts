@@ -1,6 +1,4 @@
-/**
- * Makes the error that a caller gets when its call fails. `late-calls.ts` describes calls without an answer.
- */
+/** Makes the error of a failed call. `late-calls.ts` describes calls without an answer. */
 
 import { show } from '../checks.ts';
 import { type BeamishError, CallTimeoutError, EncodeError, OptionsError, ofCall } from '../errors.ts';
@@ -103,10 +101,7 @@ function failureOf(
   return exitError(reason, target, isMissingMethod(reason) ? message + advice : message, cause);
 }
 
-/**
- * When Erlang code crashes because it calls a missing function, the second element of the reason is a stack,
- * which is a list.
- */
+/** If Erlang code calls a missing function, the second element of the reason is a stack, which is a list. */
 export const isMissingMethod = (reason: unknown): boolean =>
   reason instanceof Tuple && reason.elements[0] === UNDEF && !Array.isArray(reason.elements[1]);
 
@@ -136,8 +131,7 @@ function whyNotOnce(target: string, reason: unknown): string | undefined {
 }
 
 function whyFailed(call: PendingCall, target: string, how: CallFailure, reason: unknown): string {
-  // A target on this node was found, so it existed. It can still exit with `noproc`, when a call that it made
-  // has failed.
+  // A target on this node was found, but can still exit with `noproc` if a call that it made has failed.
   if (reason === NOPROC && (call.target instanceof Pid || call.target instanceof At))
     return `${target} does not exist`;
   const isRemote = call.target instanceof Pid || call.target instanceof At;

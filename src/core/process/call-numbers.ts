@@ -1,7 +1,6 @@
 /** Sums of calls, by method and by key, in bounded memory. */
 import type { CallTiming } from './call-timing.ts';
 
-/** How many of the busiest and of the slowest keys an answer names. */
 const NAMED_KEYS = 20;
 /** `KeyCounts` keeps so many keys for their calls, and at most as many again that have come since. */
 const KEPT_KEYS = 1_000;
@@ -10,7 +9,6 @@ export interface CallNumbers {
   calls: number;
   /** Calls that got an error, also a `ReplyError` or a timeout. */
   failed: number;
-  /** How long all these calls took together. */
   totalMs: number;
   longestMs: number;
   /** How many of the calls are in `methodMs` and `storageMs`. */

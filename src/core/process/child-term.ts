@@ -1,7 +1,4 @@
-/**
- * The form in which the argument of a supervisor's `startChild` goes to another node. Code cannot be sent, so
- * the term has only the name of the actor.
- */
+/** A child spec for `startChild` on another node. Code cannot be sent, so it has only the actor's name. */
 import { Atom, atom } from '../term/atom.ts';
 import { Tuple, tuple } from '../term/tuple.ts';
 import { Global, type GlobalName } from './destination.ts';

@@ -63,10 +63,7 @@ export function makeClient(args: readonly unknown[], call: CallMethod): object {
   });
 }
 
-/**
- * A call that begins when its result is awaited. Otherwise the object only describes the client, also as
- * JSON.
- */
+/** A call that begins when it is awaited. Otherwise the object only describes the client, also as JSON. */
 class CallOnAwait implements Promise<unknown> {
   readonly beamish: string;
   readonly #begin: () => Promise<unknown>;

@@ -28,9 +28,7 @@ recognise(At, 'At');
  */
 export type GlobalName = string | Atom | Tuple;
 
-/**
- * The process registered under a global name, on any node. Made by `global`. `T` is the type of that process.
- */
+/** The process with a global name, on any node. Made by `global`. `T` is the type of that process. */
 export class Global<T = unknown> {
   readonly name: GlobalName;
   /** Never set. Holds the type, so that `Global<A>` is not assignable to `Global<B>`. */
@@ -66,9 +64,8 @@ export class EntityAddress<T = unknown> {
 recognise(EntityAddress, 'EntityAddress');
 
 /**
- * An address that does not say where its process runs. The `AddressRouter` in `services.ts` finds the
- * process, and finds it again after it has moved. The rest of this folder knows these addresses only by the
- * functions below.
+ * An address that does not say where its process runs. The `AddressRouter` finds the process, also after a
+ * move. The rest of this folder knows these addresses only by the functions below.
  */
 export type RoutedAddress = EntityAddress;
 
@@ -79,10 +76,7 @@ export function isRouted(to: unknown): to is RoutedAddress {
 /** The receiver may run on any node, so it shares no data with its senders even on this one. */
 export const isClusterWide = (to: unknown): boolean => to instanceof Global || isRouted(to);
 
-/**
- * Reads the text that `describeDestination` returns: `room/42`, or `queue` if there is no key. A key may
- * contain further slashes.
- */
+/** Reads a text of `describeDestination`: `room/42`, or `queue` without a key. A key may contain slashes. */
 export function addressOf(text: string): RoutedAddress {
   const at = text.indexOf('/');
   return at < 0 ? new EntityAddress(text, '') : new EntityAddress(text.slice(0, at), text.slice(at + 1));

@@ -17,9 +17,8 @@ const MAX_NAMED = 5;
 const HANDLERS_MS = 3_000;
 
 /**
- * Whether a process belongs to the user's program. This depends on the top process above it. The top
- * processes of the program are not marked as `supervised`. Those of the node itself are, although they have
- * no parent.
+ * Whether a process belongs to the user's program, judged by its top process. The top processes of the
+ * program are not marked as `supervised`. Those of the node itself are, although they have no parent.
  */
 export function isOfProgram(process: Process): boolean {
   let current: Process | undefined = process;

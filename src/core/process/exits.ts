@@ -12,10 +12,7 @@ import {
 } from './reasons.ts';
 import type { ProcessSystem } from './system.ts';
 
-/**
- * Ends processes. First removes a process from the table of processes, and then tells its callers, links and
- * monitors.
- */
+/** Ends processes: removes each from the table of processes, then tells its callers, links and monitors. */
 export class Exits {
   readonly #system: ProcessSystem;
   /**

@@ -1,7 +1,4 @@
-/**
- * The interface of global names for programs. `names/global/` implements it. This folder declares it, because
- * a process has it as `self.global`.
- */
+/** The interface of `self.global`, declared here because processes have it. `names/global/` implements it. */
 import type { Pid } from '../term/identifiers.ts';
 import type { AnyPid, GlobalName, GlobalNames } from './destination.ts';
 

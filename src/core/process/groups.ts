@@ -1,7 +1,4 @@
-/**
- * The interface of process groups for programs. `names/groups/` implements it. This folder declares it,
- * because a process has it as `self.groups`.
- */
+/** The interface of `self.groups`, declared here because processes have it. `names/groups/` implements it. */
 import type { Pid } from '../term/identifiers.ts';
 import type { AnyPid } from './destination.ts';
 

@@ -1,8 +1,5 @@
 const FIRST_CAPACITY = 4;
-/**
- * An empty mailbox with more slots than this releases them, so that an idle process does not keep the memory
- * of a burst.
- */
+/** An empty mailbox with more slots releases them, so that an idle process keeps no memory of a burst. */
 const KEPT_CAPACITY = 256;
 
 /**
@@ -13,9 +10,7 @@ export class Mailbox<T = unknown> {
   #slots: (T | undefined)[] = new Array(FIRST_CAPACITY);
   #head = 0;
   length = 0;
-  /**
-   * The latest message, while its process still handles it. Only set if the handler has returned a promise.
-   */
+  /** The latest message, while its process still handles it. Set only if a handler has returned a promise. */
   handling: T | undefined = undefined;
 
   push(item: T): void {

@@ -45,7 +45,6 @@ export class Handover {
     const timer = system.clock.setTimeout(this.finish, MAX_HANDOVER_MS);
   }
 
-  /** Who has the name now. */
   get holder(): Pid | undefined {
     return this.#system.globals?.whereis(this.#name);
   }

@@ -34,7 +34,6 @@ const ANSWER_MS = 1_000;
  */
 const LEAVE_MS = 2_000;
 
-/** A supervised child with a global name. */
 export interface NamedChild {
   readonly name: GlobalName;
   /** The process of a standby that gets the name. The child must not be stopped for losing the name to it. */

@@ -1,7 +1,4 @@
-/**
- * Options for new processes, calls and waits, and checks of the arguments that users pass to methods of
- * `Node` and `Self`.
- */
+/** Options for new processes, calls and waits, and checks of users' arguments to `Node` and `Self`. */
 import {
   checkBoolean,
   checkInteger,

@@ -1,4 +1,3 @@
-/** What `spawn` can run: an actor, or a function. */
 import { isPromise } from '../platform/listeners.ts';
 import type { Pid } from '../term/identifiers.ts';
 import type { Behaviour, Process } from './process.ts';
@@ -6,9 +5,7 @@ import { NORMAL } from './reasons.ts';
 import { Self } from './self.ts';
 import type { AnyActor, ArgsOf } from './types.ts';
 
-/**
- * A function that runs as a process. The process ends when the function returns, or when its promise settles.
- */
+/** A function that runs as a process. The process ends when the function returns, or its promise settles. */
 export type Body<Args extends readonly unknown[]> = (self: Self, ...args: Args) => unknown;
 
 /**

@@ -1,7 +1,4 @@
-/**
- * Makes exit reasons from thrown errors, makes errors for callers from exit reasons, and describes both for
- * the log.
- */
+/** Makes exit reasons from thrown errors, and errors for callers from reasons. Describes both for the log. */
 
 import {
   EncodeError,
@@ -34,9 +31,7 @@ export const CALLING_SELF = atom('calling_self');
 export const MAILBOX_FULL = atom('mailbox_full');
 /** The node has no memory for another key, and has not begun with the call. */
 export const HEAP_FULL = atom('heap_full');
-/**
- * The node stops soon, and has not begun with the call. So the caller can safely repeat it on another node.
- */
+/** The node stops soon, and has not begun with the call, which is thus safe to repeat on another node. */
 export const DRAINING = atom('draining');
 
 /** `{moved, Node}`: the process is on another node now. The call has not begun. */
@@ -45,9 +40,7 @@ const NOT_RUN = atom('not_run');
 const ENCODE_ERROR = atom('encode_error');
 /** Begins the reason of a node that could not read a message. */
 export const DECODE_ERROR = atom('decode_error');
-/**
- * In a stack trace of Erlang, `{file, Path}` names the source file. The path is a list of character codes.
- */
+/** In Erlang's stack traces, `{file, Path}` names the source file. The path is a list of character codes. */
 const FILE = atom('file');
 const REPLY = atom('reply');
 
@@ -101,10 +94,7 @@ export function isMoved(reason: unknown): reason is Tuple {
   return reason instanceof Tuple && reason.length === 2 && reason.elements[0] === MOVED;
 }
 
-/**
- * Returns the reason, or a text in its place if reading it throws. For example, `instanceof` throws for a
- * revoked proxy.
- */
+/** Returns the reason, or a text if reading it throws, as `instanceof` does for a revoked proxy. */
 function readable(reason: unknown): unknown {
   try {
     reason instanceof Tuple;
@@ -360,10 +350,7 @@ export function isUnsendable(error: unknown): error is EncodeError | LimitError 
   return error instanceof EncodeError || error instanceof LimitError;
 }
 
-/**
- * Makes `{encode_error, Text}` for a message that could not be sent. The text has the path to the wrong
- * value.
- */
+/** Makes `{encode_error, Text}` for a message that could not be sent. `Text` has the wrong value's path. */
 export function unsendableReason(error: EncodeError | LimitError): Tuple {
   return tuple(ENCODE_ERROR, error.message);
 }
@@ -395,10 +382,7 @@ export function describeReason(reason: unknown): string {
   }
 }
 
-/**
- * Characters that may still be written. Each level of nesting uses some of them, so that a deeply nested
- * value is cut too.
- */
+/** Characters that may still be written. Each level of nesting uses some, so deep values are cut too. */
 interface Budget {
   left: number;
 }

@@ -30,10 +30,7 @@ export function isOfCall(ref: unknown): ref is Ref {
 
 export const isOfCallByName = (ref: unknown): ref is Ref => isOfCall(ref) && counterOf(ref) >= BY_NAME;
 
-/**
- * Identifies a monitor among those of the watcher's node. For calls it is a number, because the text of
- * `ref.key` takes long to make.
- */
+/** Identifies a monitor on the watcher's node. For calls it is a number, because `ref.key` is slow. */
 export function watchKey(watcher: Pid, ref: Ref): string | number {
   const isOwnCall = isOfCall(ref) && ref.node === watcher.node && ref.creation === watcher.creation;
   return isOwnCall ? counterOf(ref) : (ref as Ref).key;
@@ -49,9 +46,8 @@ export function cancelledBy({ node, creation, words }: Ref): Ref | undefined {
 }
 
 /**
- * A reference is a unique id, as in Erlang: a counter in two words, and a third word for the purpose. The
- * third word shows that an answer belongs to a call, even if the call has ended. So a late answer never
- * reaches a mailbox.
+ * A reference has a counter in two words, and a third word for the purpose. The third word shows that an
+ * answer belongs to a call, even if the call has ended. So a late answer never reaches a mailbox.
  */
 export class RefSource {
   readonly #node: string;

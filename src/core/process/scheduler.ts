@@ -30,9 +30,8 @@ const NOW = Promise.resolve();
  * The run queue of a node: the processes that have something to do.
  *
  * When a callback of Node.js brings work, such as data from a socket, the processes run in a microtask of the
- * same turn of the event loop. So a request is answered before the loop goes on to the next socket. When the
- * work of a turn reaches its limit, the rest waits for `clock.setImmediate`, so that I/O and timers run
- * first.
+ * same turn of the event loop. So a request is answered before the loop goes on to the next socket. Work
+ * beyond the limit of a turn waits for `clock.setImmediate`, so that I/O and timers run first.
  */
 export class Scheduler {
   readonly background: Background;
@@ -78,9 +77,7 @@ export class Scheduler {
     return this.#turnTimed ? this.#lastLookMs : this.#clock.nowMs();
   }
 
-  /**
-   * Whether work is left for the next turn. Then code that reads from sockets should pause until that turn.
-   */
+  /** Whether work is left for the next turn. Then code that reads from sockets should pause until then. */
   get isBehind(): boolean {
     return this.#over && this.#scheduled;
   }

@@ -1,7 +1,6 @@
 /**
- * What processes need from higher layers, as interfaces: the network, the registry, output, and the start of
- * processes on other nodes. The runtime supplies the implementations. Without them, processes still run, but
- * know only their own node.
+ * What processes need from higher layers: the network, the registry, output, and the start of processes on
+ * other nodes. The runtime supplies them. Without them, processes know only their own node.
  */
 import type { Atom } from '../term/atom.ts';
 import type { Pid, Ref } from '../term/identifiers.ts';
@@ -16,10 +15,9 @@ import type { AnyActor } from './types.ts';
 
 /**
  * Sends messages and signals to other nodes. Every method returns at once. If the node is not connected, the
- * implementation connects first, and the message or signal waits. If that fails, the implementation answers
- * `link` and `monitor` with `noconnection`, and drops the rest. But it does not connect for signals that end
- * or answer a link or a monitor, such as `unlink` and `monitorExit`: links and monitors have ended with the
- * connection.
+ * implementation connects first, and they wait. If that fails, the implementation answers `link` and
+ * `monitor` with `noconnection`, and drops the rest. But it does not connect for signals that end or answer a
+ * link or a monitor, such as `unlink` and `monitorExit`: links and monitors have ended with the connection.
  */
 export interface SignalSink {
   /**
@@ -36,15 +34,11 @@ export interface SignalSink {
    */
   sendTraced?(from: Pid, to: Pid | RemoteName, message: unknown, trace: string): boolean;
   /**
-   * Resolves when fewer than `limits.highWaterBytes` bytes are unsent, or the connection is gone. Rejects
-   * with the reason of the signal that is aborted first. Absent if `send` never returns false because of
-   * unsent bytes.
+   * Resolves when less than `limits.highWaterBytes` is unsent, or the connection is gone. Rejects with the
+   * reason of the first aborted signal. Absent if `send` never returns false because of unsent bytes.
    */
   drained?(node: string, signal: AbortSignal, other: AbortSignal | undefined): Promise<void>;
-  /**
-   * Whether that node is connected and accepts messages to aliases (references used as addresses). Absent if
-   * no node does.
-   */
+  /** Whether that node is connected and accepts messages to aliases. Absent if no node does. */
   hasAlias?(node: string): boolean;
   /** Whether that node passes a published value to its members. Absent if no node does. */
   hasTopics?(node: string): boolean;
@@ -85,10 +79,7 @@ export interface SignalSink {
   sendReply?(from: Pid, to: Pid, ref: Ref, value: unknown): boolean;
   demonitor(from: Pid, target: Pid | RemoteName, ref: Ref): void;
   groupLeader(leader: Pid, to: Pid): void;
-  /**
-   * Tells a process on another node that the process that it monitors has ended. `from` is the pid or the
-   * name that was monitored.
-   */
+  /** Tells a watcher on another node that `from`, the pid or the name that it monitors, has ended. */
   monitorExit(from: Pid | Atom, to: Pid, ref: Ref, reason: unknown): void;
   /**
    * Refuses a call that `from` got from a third node, not from the caller's node. Sends the same control
@@ -103,16 +94,12 @@ export interface RemoteName {
   readonly name: Atom;
 }
 
-/**
- * Finds the processes of routed addresses, on any node. Messages of this node to one address arrive in the
- * order of sending.
- */
+/** Finds the processes of routed addresses, on any node. This node's messages to one address keep order. */
 export interface AddressRouter {
   /** Returns undefined if the process does not run on this node. */
   find(to: RoutedAddress): Process | undefined;
   /**
-   * As `find`, but undefined while earlier messages to the address wait. A new message must not overtake
-   * them.
+   * As `find`, but undefined while earlier messages to the address wait, which a new one must not overtake.
    */
   receiver(to: RoutedAddress): Process | undefined;
   /** Tells whose code is running. The search for deadlocks needs that, and so do steps. */
@@ -160,8 +147,7 @@ export interface GlobalResolver {
   /** Why a name that `whereis` does not find may exist all the same. Undefined once the node has joined. */
   readonly whyStarting: string | undefined;
   /**
-   * Calls `listener` once, when the name appears or `whyStarting` becomes undefined. Returns the function
-   * that ends the wait.
+   * Calls `listener` once, when the name appears or `whyStarting` becomes undefined. Returns its canceller.
    */
   whenKnown(name: GlobalName, listener: () => void): () => void;
   /** Whether names no longer wait for a silent node, although its connection may last. */
@@ -175,7 +161,6 @@ export interface Registry {
   readonly hasGroups?: boolean;
 }
 
-/** Sends text to group leaders, the processes that write the output of other processes. */
 export interface Output {
   /**
    * Resolves when the leader has written the text.
@@ -193,9 +178,7 @@ export type RemoteCaller = (
   options?: CallOptions,
 ) => Promise<unknown>;
 
-/**
- * The process that starts a new one on another node, and whether it links to the new process or monitors it.
- */
+/** The process that starts a new one on another node, and whether it links to or monitors the new one. */
 export interface SpawnTies {
   readonly parent: Process;
   readonly link: boolean;

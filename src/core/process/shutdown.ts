@@ -22,10 +22,7 @@ export const STOP_MS = {
 
 const MAX_NAMED = 5;
 
-/**
- * Measures how long a node that stops has waited for its parts. The time that supervisors take for their
- * children does not count.
- */
+/** Measures how long a stopping node has waited for its parts, except for supervisors' children. */
 export class StopTime {
   readonly #clock: Clock;
   #spentMs = 0;
@@ -38,10 +35,7 @@ export class StopTime {
     return Math.max(0, limitMs - this.#spentMs);
   }
 
-  /**
-   * Resolves when `ended` settles, or when `limitMs`, one of the times in `STOP_MS`, is reached. Only one
-   * wait may run at a time.
-   */
+  /** Resolves when `ended` settles, or at `limitMs`, a time in `STOP_MS`. Only one wait may run at a time. */
   async wait(ended: Promise<unknown>, limitMs: number): Promise<void> {
     const leftMs = this.until(limitMs);
     if (leftMs === 0) return;
@@ -70,10 +64,7 @@ export async function stopRoots(system: ProcessSystem): Promise<void> {
   await waitAndKill(system, roots);
 }
 
-/**
- * Ends the processes without a supervisor, and then all that still run, such as the children of a killed
- * supervisor.
- */
+/** Ends the unsupervised processes, and then all that still run, such as a killed supervisor's children. */
 export async function stopAll(system: ProcessSystem): Promise<void> {
   await stopRoots(system);
   await waitAndKill(system, system.all().reverse());

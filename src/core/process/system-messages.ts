@@ -73,13 +73,9 @@ export class NodeDown {
 
 recognise(NodeDown, 'NodeDown');
 
-/**
- * The type of nodes that a process wants messages about. A connection is hidden if either side is a hidden
- * node.
- */
+/** The type of nodes that a process wants to hear of. A connection is hidden if either node is hidden. */
 export type NodeType = 'visible' | 'hidden' | 'all';
 
-/** The processes that called `monitorNodes()`. */
 export class NodeMonitors {
   readonly #types = new Map<Process, NodeType>();
 

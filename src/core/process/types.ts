@@ -27,15 +27,9 @@ export interface Keeper {
 export interface Kept {
   /** Returns the state for the next process. */
   read(): unknown;
-  /**
-   * When the next process must start even without a message, such as at the end of a delay. In milliseconds
-   * since 1970.
-   */
+  /** When the next process must start even without a message, such as at the end of a delay. In epoch ms. */
   wakeMs(): number | undefined;
-  /**
-   * Whether the process must go on even without messages, for example because another process watches its
-   * state.
-   */
+  /** Whether the process must go on even without messages, for example because another watches its state. */
   isBusy(): boolean;
 }
 

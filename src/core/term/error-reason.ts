@@ -6,9 +6,8 @@ import { Tuple } from './tuple.ts';
 export const JS_ERROR = atom('js_error');
 
 /**
- * A thrown error inside an exit reason, the term that says why a process has ended. Erlang nodes receive it
- * as the term `{js_error, Name, Message}`. Beamish nodes also receive the error itself, so that a caller can
- * read its `code`.
+ * A thrown error inside an exit reason. Erlang nodes receive `{js_error, Name, Message}`. Beamish nodes also
+ * receive the error itself, so that a caller can read its `code`.
  */
 export class ErrorReason extends Tuple {
   readonly #error: Error;

@@ -76,8 +76,7 @@ function running(application: Application): readonly Tuple[] {
 
 /**
  * Returns `{Root, Processes, Tree, Links}` with the names of processes. `Processes` also has their pids.
- * `Tree` and `Links` are lists of pairs. `Tree` has the supervisors with their children, and `Links` has all
- * other links.
+ * `Tree` has the pairs of supervisor and child, and `Links` the pairs of all other links.
  */
 function treeOf(processes: ProcessSystem, application: Application, name: unknown): Tuple {
   const top = application.masterOf(name);

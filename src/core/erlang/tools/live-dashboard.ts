@@ -247,8 +247,7 @@ function shortName(process: Process): string {
 }
 
 /**
- * Whether one of the texts contains `search`, which is in lower case. With `nil`, LiveDashboard asks for
- * everything.
+ * Whether a text contains `search`, which is in lower case. With `nil`, LiveDashboard asks for everything.
  */
 function contains(texts: readonly string[], search: unknown): boolean {
   if (search === null) return true;

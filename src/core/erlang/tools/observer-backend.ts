@@ -103,8 +103,7 @@ export function observerBackend(view: BackendView): ExportedModules[string] {
         this.send(collector, tuple(this.pid, etopInfo(this)));
       },
     ],
-    // Sends measurements until a message arrives. The caller is linked to this process, so this process ends
-    // when the caller ends.
+    // Sends measurements until a message arrives. This process is linked to the caller, and ends with it.
     fetch_stats: [
       [2],
       async function (parent: Pid, intervalMs: number) {

@@ -53,9 +53,7 @@ export function recon(view: BackendView): ExportedModules[string] {
         );
   };
 
-  /**
-   * Returns `{Pid, Value, [Name, {current_function, _}, {initial_call, _}]}` of all processes but the caller.
-   */
+  /** Returns `{Pid, Value, [Name, {current_function, _}, {initial_call, _}]}` for all but the caller. */
   const values = (self: Self, attribute: unknown): Tuple[] => {
     const name = atomName(attribute);
     return processes.all().flatMap(({ pid, extras }) => {

@@ -5,10 +5,7 @@ import { tuple } from '../../term/tuple.ts';
 import { inSync } from './messages.ts';
 import { type Net, nameServerOf } from './net.ts';
 
-/**
- * The name is not `global_name_server`, because other nodes would treat a process of that name as a name
- * server.
- */
+/** The name is not `global_name_server`, or other nodes would treat this process as a name server. */
 export const GLOBAL_ABSENCE = 'global_absence';
 
 /**

@@ -30,10 +30,7 @@ export type Action =
   /** Sent to the name server of the node without `$gen_cast`. Dropped if the node is not connected. */
   | { readonly type: 'send'; readonly node: string; readonly message: Tuple }
   | { readonly type: 'send_pid'; readonly from: Role; readonly to: Pid; readonly message: Tuple }
-  /**
-   * Call the name servers of those nodes that are connected. The event `replies` returns the answers that
-   * arrived.
-   */
+  /** Call the name servers of the connected `nodes`. The event `replies` returns the answers that arrived. */
   | {
       readonly type: 'call';
       readonly id: number;
@@ -118,10 +115,7 @@ export class Actions {
     this.add({ type: 'count', counter });
   }
 
-  /**
-   * Passes the answers of the name servers to `then`. If no other node is asked, `then` runs before this
-   * method returns.
-   */
+  /** Passes the name servers' answers to `then`, which runs at once if no other node is asked. */
   call(from: Pid, nodes: readonly string[], request: Tuple, then: (replies: Replies) => void): void {
     const own: Replies = nodes.includes(this.#self) ? [[this.#self, this.#serve(request, from)]] : [];
     const others = nodes.filter((node) => node !== this.#self && this.#isPeer(node));

@@ -1,9 +1,8 @@
 /**
  * Applies one `timeout` and `signal` to all waits of an operation on global names or locks.
  *
- * One frozen node delays every such operation, often through a lock that a third node holds. So shortly
- * before the time is up, this node asks all name servers for a sign of life, and the error names the silent
- * ones.
+ * One frozen node delays every such operation, often through a lock that a third node holds. So just before
+ * the deadline, all name servers are asked for a sign of life, and the error names the silent ones.
  */
 import { checkMs } from '../../checks.ts';
 import { CallTimeoutError } from '../../errors.ts';

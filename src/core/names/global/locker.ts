@@ -1,6 +1,5 @@
 /**
- * When two nodes join, the locker of each node locks its own partition: the nodes that already share their
- * global names. The two nodes exchange the global names of their partitions while both partitions are locked.
+ * When two nodes join, the locker of each node locks its own partition for the exchange of names.
  *
  * 1. Peers that want to join wait in a queue. After a short random time, a locker locks its partition for a
  *    join with one of them and tells that peer with `lock_set`.
@@ -246,10 +245,7 @@ export class Locker {
     });
   }
 
-  /**
-   * Locks the boss first (see `bossOf`), then this node and `extra`, then all other nodes, as OTP's
-   * lock_nodes_safely/3 does.
-   */
+  /** Locks the boss (`bossOf`), then this node and `extra`, then the rest, as OTP's lock_nodes_safely/3. */
   #setInOrder(lock: ClusterLock, extra: readonly string[], then: (isSet: boolean) => void): void {
     const { self, locks } = this.#o;
     const known = [...this.#known];

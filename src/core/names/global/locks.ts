@@ -1,8 +1,7 @@
 /**
- * Locks. A lock is `{Resource, Requester}`: while one requester has a resource, all others are refused. The
+ * A lock is `{Resource, Requester}`: while one requester has a resource, all others are refused. The
  * requester is any term, and several processes can hold a lock for the same requester. The resource is free
- * again when the last of these processes has freed its lock or ended. The resource `global` protects all
- * names.
+ * when the last of them has freed its lock or ended. The resource `global` protects all names.
  */
 
 import { actor } from '../../actor/actor.ts';

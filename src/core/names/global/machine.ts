@@ -19,10 +19,7 @@ import { type Change, Registrar } from './registrar.ts';
 import { MALFORMED, Requests } from './requests.ts';
 import type { Watched } from './watched.ts';
 
-/**
- * Every time limit for a peer is this much longer for each name in the table. OTP 25 needs 4.6 s to add
- * 10,000 names.
- */
+/** Each name in the table adds this to every time limit for a peer. OTP 25 needs 4.6 s for 10,000 names. */
 export const MS_PER_NAME = 5;
 
 interface MachineOptions {
@@ -186,7 +183,6 @@ export class GlobalMachine {
     return [...this.#members.connected].filter((node) => !this.#members.synced.has(node));
   }
 
-  /** Whether names are being changed or exchanged. */
   get isLocked(): boolean {
     return this.#locks.isGlobalSet;
   }
@@ -293,8 +289,7 @@ export class GlobalMachine {
   #nodeDown(node: string, replaced = false): void {
     const wasRemoved = this.#members.removing.delete(node);
     this.#forget(node);
-    // If a new connection has replaced the old connection, the node is not lost. After a report, other
-    // members would disconnect it.
+    // A node whose connection was replaced is not lost. After a report, other members would disconnect it.
     if (!wasRemoved && !replaced) this.#report(node);
     this.#unwatched.delete(node);
   }
@@ -329,8 +324,7 @@ export class GlobalMachine {
 
   #receive(term: unknown): void {
     const message = readMessage(term, () => this.#countMalformed());
-    // Members forward `lost_connection`, so its `node` need not be connected to us. All other messages must
-    // come from a connected node.
+    // Only `lost_connection` may come from a `node` that is not connected, because members forward it.
     if (message?.type === 'lost_connection') this.#partitions.lostConnection(message);
     else if (message === undefined || !this.#members.connected.has(message.node)) this.#countMalformed();
     else this.#route(message);

@@ -25,7 +25,6 @@ const OLDEST_VSN = 5;
 const MAX_MEMBERS = 4_096;
 
 export const GLOBAL_NAME_SERVER = 'global_name_server';
-/** The resource of the lock that protects all names. */
 export const GLOBAL = atom('global');
 
 const INSERT = atom('insert');
@@ -72,10 +71,7 @@ export interface InitConnect {
   readonly members: readonly string[];
 }
 
-/**
- * The last message of a join: the changes of names that this node must make, and the other members of the
- * peer's partition.
- */
+/** The last message of a join: the changes of names that this node must make, and the peer's members. */
 export interface Resolved {
   readonly type: 'resolved';
   readonly node: string;
@@ -85,10 +81,7 @@ export interface Resolved {
   readonly myTag: unknown;
 }
 
-/**
- * Another member of our partition has joined with a second partition. `members` are the nodes of the second
- * partition.
- */
+/** Another member of our partition has joined with a second partition, whose nodes are `members`. */
 export interface NewNodes {
   readonly type: 'new_nodes';
   readonly node: string;
@@ -108,10 +101,7 @@ export interface LockSet {
   readonly myTag: unknown;
 }
 
-/**
- * `node` has lost its connection to `lost`. Members forward this report, so `node` need not be connected to
- * us.
- */
+/** `node` has lost its connection to `lost`. Members forward this, so `node` need not be connected to us. */
 export interface LostConnection {
   readonly type: 'lost_connection';
   readonly node: string;
@@ -207,10 +197,7 @@ export function readMessage(message: unknown, skipped: () => void): GlobalMessag
   }
 }
 
-/**
- * `[{Version, Tag}, Node, {locker, _, _, Locker}]`. The first tuple is longer in later versions of the
- * protocol.
- */
+/** `[{Version, Tag}, Node, {locker, _, _, Locker}]`. The first tuple is longer in later versions. */
 function readInitConnect(args: readonly unknown[]): InitConnect | undefined {
   const [version, from, lockerInfo] = args;
   const node = nodeName(from);

@@ -95,10 +95,9 @@ export class NameWriter {
   }
 
   /**
-   * Deletes the names of all processes of a node that no longer shares global names with this node, for
-   * example because the connection was lost. The monitors on its processes are not enough, because they may
-   * report late. If the node has joined again before that, a late report would delete names that are valid
-   * again.
+   * Deletes the names of all processes of a node that is no longer a member. The monitors on its processes
+   * are not enough, because they may report late. If the node has joined again before that, a late report
+   * would delete names that are valid again.
    */
   deleteOfNode(node: string): void {
     for (const { name, pid } of [...this.#table.all()]) if (pid.node === node) this.delete(name, true);

@@ -16,10 +16,7 @@ export function repairNamesOn(o: Parts, newMembers: readonly string[]): void {
   for (const entry of table.all()) if (nodes.has(entry.pid.node)) repair(entry);
 }
 
-/**
- * Another member of our partition has joined with a second partition, and sends the names and nodes of the
- * second partition.
- */
+/** Another member has joined with a second partition, and sends that partition's names and nodes. */
 export function admitNewNodes(o: Parts, { ops: all, external, members: nodes, lock }: NewNodes): void {
   const { members, writer, locker, table, actions, repair } = o;
   const ops = spareLiveNames(o, all);

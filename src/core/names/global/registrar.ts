@@ -1,11 +1,10 @@
 /**
- * The registrar changes global names on all members: this node, and the connected nodes that have the same
- * names. It locks the names on all members, checks the change, sends it to each member, and frees the lock.
- * Requests that arrive meanwhile use the same lock.
+ * The registrar changes global names on all members. It locks the names on all of them, checks the change,
+ * sends it to each member, and frees the lock. Requests that arrive meanwhile use the same lock.
  *
  * While this node awaits a node that it has lost, the registrar waits without the lock, so that it holds up
- * no other member. After that, it asks the members before it gives out a name, because they may reach
- * that node.
+ * no other member. After that, it asks the members before it gives out a name, because they may reach that
+ * node.
  *
  * @see OTP, global.erl, trans_all_known/1
  */
@@ -24,10 +23,7 @@ const REPAIR_DELAY_MS = [20, 200] as const;
 const BATCH_SIZE = 256;
 /** The pause before this node asks again for a name whose holder it knows only from another member. */
 const ASK_AGAIN_MS = 250;
-/**
- * How many batches can share one lock. After them, the lock is freed, so that other nodes can change names
- * too.
- */
+/** How many batches can share one lock. Then the lock is freed, so that other nodes can change names too. */
 const MAX_BATCHES = 33;
 /**
  * How long changes wait for the connection to a new member. It allows for three attempts without an answer
@@ -71,8 +67,7 @@ export class Registrar {
   readonly #o: RegistrarOptions;
   readonly #lock: Lock;
   /**
-   * The nodes on which the current lock is set. A node that is lost meanwhile gets no changes, even if it is
-   * connected again.
+   * The nodes on which the lock is set. A node that is lost meanwhile gets no changes, even if it is back.
    */
   #locked = new Set<string>();
   #waiting: Waiting[] = [];

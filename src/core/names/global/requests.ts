@@ -142,9 +142,8 @@ export class Requests {
   }
 
   /**
-   * A change whose sender no longer has the lock is ignored. Such a change has waited for a connection, and
-   * another process may have got the name meanwhile. The next join tells the sender which process has the
-   * name.
+   * A change whose sender no longer has the lock is ignored: it has waited for a connection, and another
+   * process may have got the name meanwhile. The next join tells the sender which process has the name.
    */
   #hasLock(from: Pid): boolean {
     if (this.#o.locks.holdsGlobal(from)) return true;

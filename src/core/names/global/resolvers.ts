@@ -40,10 +40,9 @@ interface Registration {
 }
 
 /**
- * When two different processes have the same global name, a resolver decides which of them keeps it. This
- * class runs resolvers, and converts them to terms that other nodes can store. A function of this program is
- * sent as `fun beamish:resolve/3`, which only this node can run. The name server stores resolvers of other
- * nodes, and sends them on, without changes.
+ * Runs resolvers, and converts them to terms that other nodes can store. A function of this program is sent
+ * as `fun beamish:resolve/3`, which only this node can run. The name server stores resolvers of other nodes,
+ * and sends them on, without changes.
  */
 export class Resolvers {
   readonly #processes: ProcessSystem;
@@ -148,10 +147,7 @@ export class Resolvers {
     }
   }
 
-  /**
-   * If another node calls `resolve_it` for the name 1.0, the name arrives here as 1. So this method also
-   * searches by process.
-   */
+  /** In another node's `resolve_it`, the name 1.0 arrives as 1. So this method also searches by process. */
   #find(name: unknown, pid1: Pid, pid2: Pid): Registration | undefined {
     const found = this.#functions.get(name);
     if (found?.pid === pid1 || found?.pid === pid2) return found;

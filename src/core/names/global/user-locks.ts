@@ -316,10 +316,7 @@ function checking(signal: AbortSignal, check: () => void): AbortSignal {
   });
 }
 
-/**
- * A tuple of two elements is a whole lock: resource and requester. Any other term is only a resource, and
- * `holder` is its requester.
- */
+/** A pair is a whole lock: resource and requester. Any other term is a resource, requested by `holder`. */
 function lockOf(id: unknown, holder: Pid): Lock {
   return id instanceof Tuple && id.length === 2 ? (id as Lock) : tuple(id, holder);
 }

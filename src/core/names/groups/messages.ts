@@ -7,9 +7,8 @@ import { isTerm } from '../../term/term-map.ts';
 import { Tuple, tuple } from '../../term/tuple.ts';
 
 /**
- * A message from `peer`, the process that manages the groups of one scope on another node (the scope
- * process). All pids in the message belong to that node. We send only these messages, which OTP 23 to 29
- * understand:
+ * A message from `peer`, a scope process on another node. All pids in the message belong to that node. We
+ * send only these messages, which OTP 23 to 29 understand:
  *
  * - `{discover, Peer}` asks which processes of the receiver's node are in groups.
  * - `{'$gen_cast', {sync, Peer, [{Group, [Pid]}]}}` lists all processes of the sender's node that are in
@@ -19,9 +18,8 @@ import { Tuple, tuple } from '../../term/tuple.ts';
  *   contains the group twice.
  *
  * Nodes of OTP 29 send each other newer messages, which we can read. We never send them, because they crash
- * the scope processes of OTP 23 to 28: `{discover, Peer, Version}`,
- * `{'$gen_cast', {local_data, Peer, Version, #{Group => [Pid]}}}` and
- * `{update, Peer, [{Group, Joined, Left}]}`.
+ * the scope processes of OTP 23 to 28: `{discover, Peer, Version}`, `{'$gen_cast', {local_data, Peer,
+ * Version, #{Group => [Pid]}}}` and `{update, Peer, [{Group, Joined, Left}]}`.
  */
 type PgMessage =
   | { readonly type: 'discover'; readonly peer: Pid }
@@ -44,10 +42,7 @@ const SYNC = atom('sync');
 const JOIN = atom('join');
 const LEAVE = atom('leave');
 
-/**
- * Returns undefined if the message is malformed or unknown. Of a cast, it gets only the part inside
- * `{'$gen_cast', …}`.
- */
+/** Returns undefined if the message is malformed or unknown. Of a cast, pass what `'$gen_cast'` wraps. */
 export function readPgMessage(message: unknown): PgMessage | undefined {
   if (!(message instanceof Tuple)) return undefined;
   const [name, peer, ...rest] = message.elements;

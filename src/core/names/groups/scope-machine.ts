@@ -1,6 +1,5 @@
 /**
- * The state machine of one scope, as in OTP's `pg` (kernel/src/pg.erl). It receives one event at a time and
- * returns the actions that follow, in order. It does no I/O.
+ * The state machine of one scope, as in OTP's `pg` (kernel/src/pg.erl). It does no I/O.
  *
  * Scopes find each other with `discover`, which a scope sends to every visible node that is connected. The
  * receiver answers with all its local members (`sync`), monitors the sender, and sends `discover` back if it
@@ -31,10 +30,7 @@ import {
 
 /** How long a node may take to answer `discover`. Many nodes do not have the scope and never answer. */
 const ANSWER_LIMIT_MS = 5_000;
-/**
- * Longer lists of pids are split. One long message would be sent in fragments, and later messages could
- * overtake it.
- */
+/** Longer lists of pids are split, because later messages could overtake the fragments of a long one. */
 const PIDS_PER_MESSAGE = 1_000;
 
 export type ScopeEvent =
@@ -78,7 +74,6 @@ interface Receiver {
   hasOurMembers: boolean;
 }
 
-/** A scope process on another node. */
 interface Peer extends Receiver {
   readonly pid: Pid;
   readonly groups: Map<Group, Members>;

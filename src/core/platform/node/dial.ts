@@ -65,8 +65,7 @@ export function dial(
 }
 
 /**
- * Turns `::ffff:10.0.0.1` into `10.0.0.1`. A listener on all interfaces sees IPv4 callers with such IPv6
- * addresses.
+ * Turns `::ffff:10.0.0.1`, which is how a listener on all interfaces sees an IPv4 caller, into `10.0.0.1`.
  */
 export function plainAddress(address: string | undefined): string {
   if (address === undefined) return '';

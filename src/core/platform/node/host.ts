@@ -15,10 +15,7 @@ import { heap } from './heap.ts';
 import { print } from './output.ts';
 import { projectCookie } from './project-cluster.ts';
 
-/**
- * Node.js measures the delay of the event loop this often. With 20 ms, this would take four times the
- * processor time.
- */
+/** Node.js measures the event loop's delay this often. 20 ms would take four times the processor time. */
 const LOOP_RESOLUTION_MS = 100;
 
 const exists = (path: string): boolean => isVisible(() => existsSync(path));
@@ -94,10 +91,7 @@ function watchLoop(periodMs: number, measured: (delayMs: number) => void): () =>
   };
 }
 
-/**
- * Connects a UDP socket: the operating system then gives it the address from which it would send. This sends
- * no packet.
- */
+/** Connects a UDP socket, so that the system gives it the address that it would send from. Sends nothing. */
 function sourceAddress(destination: string): Promise<string | undefined> {
   return new Promise((resolve) => {
     const socket = createSocket(isIPv6(destination) ? 'udp6' : 'udp4');
@@ -117,10 +111,7 @@ function sourceAddress(destination: string): Promise<string | undefined> {
   });
 }
 
-/**
- * The system needs a socket to list the interfaces, so this fails if no file descriptor is free, and in some
- * sandboxes.
- */
+/** Listing the interfaces needs a socket, so this fails without a free descriptor, and in some sandboxes. */
 function interfacesOrThrow(): ReturnType<typeof networkInterfaces> {
   try {
     return networkInterfaces();

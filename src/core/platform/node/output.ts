@@ -1,10 +1,7 @@
 import { plainText } from '../../plain-text.ts';
 import { type Log, type LogRecord, textOfLine } from '../logger.ts';
 
-/**
- * Lines that the reader of standard error has not read yet stay in memory. Above this many bytes, new lines
- * are dropped.
- */
+/** Unread lines of standard error stay in memory. Above this many bytes, new lines are dropped. */
 const MAX_UNREAD_BYTES = 16 * 1024 * 1024;
 
 /** Standard output stays free for the program. */

@@ -1,7 +1,6 @@
 /**
- * Asks DNS for records. A name can belong to a search domain of the system: Kubernetes lists such domains in
- * `/etc/resolv.conf`, so that a pod finds the service `shop`. Node.js itself looks there only in system
- * look-ups.
+ * Asks DNS for records, also in the system's search domains: Kubernetes lists them in `/etc/resolv.conf`, so
+ * that a pod finds the service `shop`. Node.js itself looks there only in system look-ups.
  */
 import { promises as dns } from 'node:dns';
 import { readFile } from 'node:fs/promises';
@@ -56,8 +55,7 @@ export async function firstFound<T>(
 ): Promise<readonly T[]> {
   let failure: unknown;
   for (const candidate of candidates) {
-    // The candidate without an answer may be the right one. Then another search domain could lead to other
-    // machines.
+    // The candidate without an answer may be the right one, and another domain could lead to other machines.
     if (failure !== undefined && candidate !== name) continue;
     try {
       const records = await ask(candidate);

@@ -36,9 +36,8 @@ import { SWITCH_KEY_ID, switchToTls } from './tls-key.ts';
 const END_GRACE_MS = 5_000;
 
 /**
- * All connections that we open without TLS read into this buffer, one after the other. Without it, Node.js
- * allocates a buffer for each read. Its option for this, `onread`, works neither for accepted connections nor
- * for TLS.
+ * All connections that we open without TLS share this buffer, or Node.js would allocate one for each read.
+ * Its option for this, `onread`, works neither for accepted connections nor for TLS.
  */
 const READ_BUFFER = Buffer.allocUnsafeSlow(256 * 1024);
 
@@ -70,8 +69,7 @@ function listenTcp(options: StreamListenOptions, onStream: (stream: Stream) => v
       { port: options.port, ...(options.host ? { host: options.host } : {}), exclusive: true },
       () => {
         server.off('error', refused);
-        // Without this listener, a connection that cannot be accepted, for lack of file descriptors, would
-        // end the program.
+        // Without this listener, a connection that finds no free file descriptor would end the program.
         server.on('error', () => {});
         resolve(new TcpListener(server));
       },
@@ -199,10 +197,7 @@ export class TcpStream implements Stream {
   readonly #tcp: Socket;
   /** `#tcp`, or the TLS socket on it. */
   #socket: Socket;
-  /**
-   * Our own certificate, as long as the server may still refuse it: until it sends something, or we end the
-   * stream.
-   */
+  /** Our own certificate, while the server may still refuse it: until it sends data, or we end the stream. */
   #unconfirmed: TlsIdentity | undefined;
   #handlers: StreamHandlers | undefined;
   #error: Error | undefined;
@@ -213,8 +208,7 @@ export class TcpStream implements Stream {
   readonly #usesOnread: boolean;
 
   /**
-   * @param usesOnread - whether the socket has the option `onread`, which calls `readShared` instead of
-   *   emitting `data`
+   * @param usesOnread - whether the socket's option `onread` calls `readShared` instead of emitting `data`
    */
   constructor(
     socket: Socket,
@@ -351,8 +345,7 @@ export class TcpStream implements Stream {
     socket.cork();
     for (const piece of pieces) taken = socket.write(piece);
     socket.uncork();
-    // Until `uncork`, `write` sends nothing, so its result may be false although the system then accepts
-    // everything.
+    // Until `uncork`, `write` sends nothing, so it may return false although the system then accepts all.
     return taken || socket.writableLength === 0;
   }
 

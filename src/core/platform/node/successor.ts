@@ -89,10 +89,7 @@ interface Receiver {
   adopt(listener: Listener, state: unknown): void;
 }
 
-/**
- * The other side of `startSuccessor`. If the sender ends before it has given away a listener, this program
- * ends, too.
- */
+/** The other side of `startSuccessor`. This program ends if the sender ends before giving a listener. */
 export function receiveSockets({ accept, adopt }: Receiver): void {
   // If the sender has ended, the answer is not needed.
   const answer = (): void => void process.send?.('', undefined, undefined, () => {});
@@ -100,8 +97,7 @@ export function receiveSockets({ accept, adopt }: Receiver): void {
   process.on('message', ({ state }: { readonly state: unknown }, socket: Server | Socket | undefined) => {
     if (socket instanceof Server) {
       hasListener = true;
-      // Without this listener, a connection that cannot be accepted, for lack of file descriptors, would end
-      // the program.
+      // Without this listener, a connection that finds no free file descriptor would end the program.
       socket.on('error', () => {});
       socket.on('connection', (accepted: Socket) => accept(new TcpStream(accepted)));
       adopt(new TcpListener(socket), state);

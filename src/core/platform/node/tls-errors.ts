@@ -3,10 +3,7 @@ import { checkCertificates } from '../pem.ts';
 import { OTHER_KEY, type TlsIdentity } from '../streams.ts';
 import type { Identity } from './tls-identity.ts';
 
-/**
- * Returns what a TLS error means, or undefined for other errors. In the text, "it" is the other side of the
- * connection.
- */
+/** Returns what a TLS error means, or undefined for other errors. In the text, "it" is the peer. */
 export function tlsReason(cause: Error): string | undefined {
   const code = (cause as NodeJS.ErrnoException).code ?? cause.message;
   const text = REASONS[code.replace('SSL/TLS_ALERT', 'SSLV3_ALERT')];
@@ -57,10 +54,7 @@ const REASONS: Readonly<Record<string, string>> = {
   ERR_SSL_TLSV1_ALERT_DECRYPT_ERROR: 'it could not verify our signature',
 };
 
-/**
- * Returns the fault of our own certificate, which may explain why a peer has closed the connection without a
- * reason.
- */
+/** Returns the fault of our own certificate, which may explain why a peer has closed without a reason. */
 export function flawOf(identity: TlsIdentity): string | undefined {
   const { cert, ca } = (identity as Identity).current.pem;
   if (cert === undefined) return 'we sent none (option tls.cert)';

@@ -41,13 +41,9 @@ export class Identity implements TlsIdentity {
     this.#content = read(material);
   }
 
-  /**
-   * The content of the files for the next handshake. If changed files cannot be used, this is the previous
-   * content.
-   */
+  /** The files' content for the next handshake. If changed files cannot be used, the previous one stays. */
   get current(): Content {
-    // Checks the state of the files before it reads them, so that the next handshake notices a change during
-    // the read.
+    // Checks the files' state before it reads them, so that the next handshake notices a change meanwhile.
     const stamp = stampOf(this.material);
     if (stamp === this.#stamp) return this.#content;
     try {

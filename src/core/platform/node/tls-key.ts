@@ -30,8 +30,7 @@ export function secureWithKey(socket: Socket, { id, secret }: SharedKey): TLSSoc
     ...PROTOCOL,
     socket,
     pskCallback: () => ({ psk: secret, identity: id }),
-    // A server may ignore the key and use a certificate. This client trusts no authority, so it accepts no
-    // certificate.
+    // A server may ignore the key and use a certificate. This client trusts no authority, so it accepts none.
     ca: [],
   });
 }
@@ -108,8 +107,7 @@ export function serverWithKeys(
     handshakeTimeout: options.timeoutMs,
     // Otherwise Node.js would load the authorities that it trusts.
     ca: [],
-    // Without tickets, no session can be resumed, so a caller must prove for each connection that it has the
-    // key.
+    // Without tickets, no session can be resumed, so a caller must prove the key for each connection.
     secureOptions: constants.SSL_OP_NO_TICKET,
     pskCallback: (socket, id) => {
       offered.set(socket, id);

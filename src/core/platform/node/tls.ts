@@ -101,10 +101,7 @@ export function secureServer(
 ): Server {
   const makeSide = (): ServerSide =>
     'sharedKeys' in options ? serverWithKeys(options) : serverWithCertificate(options);
-  /**
-   * A server that no caller uses now. It is kept for the next caller, because creating a server takes as long
-   * as a handshake.
-   */
+  /** An idle server, kept for the next caller, because creating a server takes as long as a handshake. */
   let spare: ServerSide | undefined = makeSide();
   return createServer({ noDelay: true }, (socket) => {
     // Node.js forgets the address when the socket closes, so read it now.

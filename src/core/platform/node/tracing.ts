@@ -1,7 +1,4 @@
-/**
- * Traces of OpenTelemetry. Its API package is an optional dependency: programs that record traces have
- * installed it.
- */
+/** Traces of OpenTelemetry. Its API package is an optional dependency, which tracing programs have. */
 import type * as OpenTelemetry from '@opentelemetry/api';
 import { isError, messageOf, nameOf } from '../../errors.ts';
 import { isPromise } from '../listeners.ts';
@@ -12,10 +9,7 @@ type Context = OpenTelemetry.Context;
 /** W3C Trace Context: version, trace, span and flags. */
 const TRACEPARENT = /^00-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})$/;
 
-/**
- * @param load - loads the package from the folder of the program, if Beamish itself is installed somewhere
- *   else
- */
+/** @param load - loads the package from the program's folder, if Beamish itself is installed elsewhere */
 export async function tracing(load?: () => unknown): Promise<Tracing | undefined> {
   try {
     if (load !== undefined) return new OpenTelemetryTracing(load() as typeof OpenTelemetry);
@@ -113,8 +107,7 @@ class OpenTelemetryTracing implements Tracing {
       } catch (error) {
         return fail(error);
       }
-      // Some query builders start their query when `then` is called, so this calls it once, and inside of the
-      // span.
+      // Some query builders start their query when `then` is called, so this calls it once, inside the span.
       return isPromise(result) ? result.then(end, fail) : end(result);
     });
   }

@@ -26,8 +26,7 @@ export const datagrams: Datagrams = {
         reject(new ConnectionError(`cannot open UDP ${where}: ${text}`, { cause }));
       };
       socket.once('error', refuse);
-      // Without `exclusive`, workers of node:cluster share one socket, and each datagram reaches only one of
-      // them.
+      // Without `exclusive`, workers of node:cluster share one socket, and each datagram reaches only one.
       socket.bind(
         {
           port: options.port,

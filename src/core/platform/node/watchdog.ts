@@ -69,10 +69,7 @@ class SharedWatch {
   readonly #limitsMs: number[] = [];
   readonly #cells = new Int32Array(new SharedArrayBuffer(12));
   readonly #names = Buffer.from(new SharedArrayBuffer((SLOTS + 1) * SLOT_BYTES));
-  /**
-   * The process whose name is in each slot. Cleared whenever the counter changes, because a process can get
-   * another name.
-   */
+  /** The process whose name is in each slot. Cleared when the counter changes, because names can change. */
   readonly #named = new Array<WatchedProcess | undefined>(SLOTS).fill(undefined);
   readonly #worker: Worker;
   #timer: NodeJS.Timeout | undefined;

@@ -117,10 +117,7 @@ function startThread({ url, memoryMb, received, ended }: WorkerOptions): Worker 
   };
 }
 
-/**
- * Flags of our own program that a worker must not have: those of the debugger, whose port is taken, and code
- * to run.
- */
+/** Our own flags that a worker must not have: those of the debugger, whose port is taken, and code to run. */
 const NOT_INHERITED = /^--(?:inspect|debug|input-type)|^--(?:eval|print)=/;
 const WITH_VALUE = ['-e', '-p', '-pe', '--eval', '--print'];
 

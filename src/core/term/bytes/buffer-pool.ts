@@ -8,9 +8,8 @@ const LARGEST_BYTES = 4 * 1024 * 1024;
 const LEAST_KEPT_MS = 1_000;
 
 /**
- * Keeps the buffers of a node's connections for later use. To get new memory from the operating system takes
- * eight times as long as to copy bytes into it (320 µs per MiB instead of 40 µs). This would limit the speed
- * of long messages.
+ * Keeps the buffers of a node's connections for later use. New memory takes eight times as long as a copy
+ * into it (320 µs per MiB instead of 40 µs), which would limit the speed of long messages.
  */
 export class BufferPool {
   readonly #outgoing = new Spares();
@@ -42,10 +41,7 @@ export class BufferPool {
   }
 }
 
-/**
- * Returns 64 or 512 KiB, 1, 2 or 4 MiB, or `bytes` itself. With so few sizes, a kept buffer fits more of the
- * later requests.
- */
+/** Returns 64 or 512 KiB, 1, 2 or 4 MiB, or `bytes`. With so few sizes, a kept buffer fits more requests. */
 function sizeFor(bytes: number): number {
   if (bytes > LARGEST_BYTES) return bytes;
   if (bytes <= SMALLEST_BYTES) return SMALLEST_BYTES;

@@ -8,10 +8,7 @@ const KEPT_BYTES = 1024 * 1024;
  * `buffer` and `position` directly where that is measurably faster. All other code uses the methods.
  */
 export class ByteWriter {
-  /**
-   * The bytes written so far are `buffer[0..position)`. Every method may replace the buffer, so do not keep
-   * it.
-   */
+  /** The written bytes are `buffer[0..position)`. Every method may replace the buffer, so do not keep it. */
   buffer: Buffer;
   position = 0;
   /** The smaller buffer that the writer had before. After `cut`, the writer uses it again. */

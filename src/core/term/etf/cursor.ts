@@ -90,8 +90,7 @@ export class TermCursor {
   }
 
   /**
-   * Reads a long integer after its length: a sign byte, then `count` bytes, lowest first. Returns a number if
-   * that is exact.
+   * Reads a long integer: a sign byte, then `count` bytes, lowest first. Returns a number if that is exact.
    */
   protected long(count: number): number | bigint {
     if (count > MAX_BIG_BYTES)

@@ -4,8 +4,7 @@ import { type Pid, type Port, publishPid, type Ref } from '../identifiers.ts';
 import * as tags from './tags.ts';
 
 /**
- * The atom cache of a connection. If an atom is in the cache, the encoder writes only ATOM_CACHE_REF and the
- * atom's index.
+ * The atom cache of a connection. For a cached atom, the encoder writes only ATOM_CACHE_REF and its index.
  */
 export interface AtomIndexes {
   /** Returns the atom's index in the current frame's header, or -1 if the atom must be written in full. */
@@ -109,10 +108,7 @@ export function writeRef(w: ByteWriter, ref: Ref, indexes?: AtomIndexes): void {
   for (const word of ref.words) w.u32(word);
 }
 
-/**
- * NEW_PORT_EXT or V4_PORT_EXT: node atom, id u32 or u64, creation u32. Before OTP 24, nodes know only the
- * first one.
- */
+/** NEW_PORT_EXT or V4_PORT_EXT: node atom, id u32 or u64, creation u32. The second is new in OTP 24. */
 export function writePort(w: ByteWriter, port: Port, indexes: AtomIndexes | undefined): void {
   const isShort = port.id <= tags.MAX_OLD_PORT_ID;
   w.u8(isShort ? tags.NEW_PORT_EXT : tags.V4_PORT_EXT);

@@ -56,10 +56,7 @@ export class BulkQueue {
     return fragment === 0 ? data.length : Math.min(fragmentBytes, data.length - at);
   }
 
-  /**
-   * The unsent bytes for which `hasSpaceFor` is the limit. The longest message counts until all messages are
-   * sent.
-   */
+  /** The unsent bytes that `hasSpaceFor` limits. The longest message counts until all messages are sent. */
   get messageBytes(): number {
     return Math.max(this.#messageBytes, this.#longestBytes);
   }

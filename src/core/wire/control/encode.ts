@@ -70,8 +70,7 @@ const FRAGMENT_DATA_BYTES = 65_536;
 /** For fragments between Beamish nodes. Longer fragments need fewer writes. */
 const OWN_FRAGMENT_DATA_BYTES = 4 * FRAGMENT_DATA_BYTES;
 /**
- * A message that is at most this much longer than a fragment is sent whole, for example 64 KiB with its
- * control tuple.
+ * A message at most this much longer than a fragment is sent whole, such as 64 KiB with its control tuple.
  */
 const WHOLE_ABOVE_BYTES = 1024;
 
@@ -366,8 +365,7 @@ export class DistEncoder {
     const bytes = w.position - bodyAt;
     const isPacked = this.packed !== undefined;
     if (bytes > (isPacked ? OWN_FRAGMENT_DATA_BYTES : FRAGMENT_DATA_BYTES) + WHOLE_ABOVE_BYTES) {
-      // The control tuple must fit into the first fragment. The queue accepts fragments only from a sender
-      // with a pid.
+      // The control tuple must fit into the first fragment. The queue takes fragments only from a pid.
       const controlBytes = payloadAt - bodyAt;
       const fits = payloadAt >= 0 && controlBytes <= FRAGMENT_DATA_BYTES;
       if (fits && this.#bulk !== undefined && this.#from instanceof Pid) {
@@ -404,10 +402,7 @@ export class DistEncoder {
     return true;
   }
 
-  /**
-   * Splits a long message. The first fragment is written now, because later frames may use the atoms of its
-   * header.
-   */
+  /** Splits a long message. Its first fragment is written now: later frames may use its header's atoms. */
   #closeInFragments(
     bulk: BulkQueue,
     from: Pid,
@@ -427,8 +422,7 @@ export class DistEncoder {
     const data = w.cut(bodyAt);
     w.position = start;
     if (this.#mustWait) {
-      // At least two fragments, because a single fragment with its head could exceed the longest allowed
-      // frame.
+      // At least two fragments, because a single one with its head could exceed the longest allowed frame.
       bulk.message(from, data, 0, this.#fragmentBytes(data.length, 2));
       return true;
     }

@@ -39,24 +39,15 @@ export interface ControlSink {
   exit2(from: Pid, to: Pid, reason: unknown): void;
   monitor(from: Pid, target: Pid | Atom, ref: Ref): void;
   demonitor(from: Pid, target: Pid | Atom, ref: Ref): void;
-  /**
-   * MONITOR_P_EXIT or PAYLOAD_MONITOR_P_EXIT: the monitored process has ended. `from` is its pid or its
-   * monitored name.
-   */
+  /** MONITOR_P_EXIT or PAYLOAD_MONITOR_P_EXIT: `from`, the monitored pid or name, has ended. */
   monitorExit(from: Pid | Atom, to: Pid, ref: Ref, reason: unknown): void;
-  /**
-   * CALL: a request, with a monitor that reports if the called process ends. This report then answers the
-   * request.
-   */
+  /** CALL: a request with a monitor. If the called process ends, the monitor's report is the answer. */
   call(from: Pid, target: Pid | Atom, ref: Ref, request: unknown, time?: CallTime): void;
   /** REPLY: the answer to a request of ours. It also removes the monitor with this reference. */
   reply(ref: Ref, value: unknown): void;
   groupLeader(from: Pid, to: Pid): void;
   spawnRequest(request: Ref, from: Pid, groupLeader: Pid, mfa: Tuple, options: unknown, args: unknown): void;
-  /**
-   * `result` is the new pid, or an atom with the reason for the failure. `flags`: 1 for linked, 2 for
-   * monitored.
-   */
+  /** `result` is the new pid, or an atom that says why it failed. `flags`: 1 for linked, 2 for monitored. */
   spawnReply(request: Ref, to: Pid, flags: number, result: Pid | Atom): void;
   unknown(operation: number): void;
   tick(): void;

@@ -35,8 +35,7 @@ export function encryptedFormat(...secrets: readonly (string | Uint8Array)[]): G
     },
     decode(datagram, maxBytes = MAX_DATAGRAM_BYTES) {
       if (datagram.length > maxBytes) return { ignored: 'oversized' };
-      // An encrypted datagram starts with random bytes, so it practically never begins like the other two
-      // formats.
+      // An encrypted datagram starts with random bytes, so it practically never looks like another format.
       if (hasPrelude(datagram)) return { ignored: 'unencrypted' };
       if (hasSealedPrelude(datagram)) return { ignored: 'sealed' };
       for (const block of blocks) {
@@ -57,8 +56,7 @@ function decrypt(datagram: Uint8Array, block: Decipheriv): Decoded | undefined {
   const cipherBytes = datagram.length - IV_BYTES - ((datagram.length - IV_BYTES) % BLOCK_BYTES);
   if (cipherBytes < BLOCK_BYTES) return undefined;
   const padded = block.update(datagram.subarray(IV_BYTES, IV_BYTES + cipherBytes));
-  // CBC: XOR each block with the encrypted block before it, and the first block with the initialisation
-  // vector.
+  // CBC: XOR each block with the encrypted one before it, and the first with the initialisation vector.
   for (let i = 0; i < cipherBytes; i++) padded[i]! ^= datagram[i]!;
   const plain = unpad(padded);
   return plain !== undefined && hasPrelude(plain) ? decodeHeartbeat(plain) : undefined;

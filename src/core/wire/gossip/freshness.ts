@@ -14,7 +14,6 @@ const REORDER_WINDOW = 32;
 
 type Judgement = 'fresh' | 'replayed' | 'late' | 'early';
 
-/** What we remember of the newest datagram of a sender. */
 interface Sender {
   creation: number;
   sequence: number;

@@ -32,10 +32,7 @@ const SCRYPT = { N: 32_768, r: 8, p: 1, maxmem: 64 * 1024 * 1024 } as const;
 const HEAD_BYTES = SEALED_PRELUDE.length + NONCE_BYTES;
 const MAX_SEQUENCE = Number.MAX_SAFE_INTEGER;
 
-/**
- * The decoder allocates as much memory as a length field says, so it gets limits. Nothing in a datagram can
- * be longer.
- */
+/** The decoder allocates what a length field says, so it gets limits. Nothing in a datagram can be longer. */
 const DECODER_LIMITS = {
   maxArrayLength: MAX_DATAGRAM_BYTES,
   maxMapLength: MAX_DATAGRAM_BYTES,

@@ -55,10 +55,7 @@ export type Decision =
    * - `alive`: ask the peer whether this connection should replace the connection that this node already has.
    */
   | { readonly type: 'decide'; readonly status: StatusWord }
-  /**
-   * Give a name and a creation to a peer that asked for them. After the `@`, the name must have the peer's
-   * host.
-   */
+  /** Give a name and a creation to a peer that asked for them. The name must end in the peer's host. */
   | { readonly type: 'decide'; readonly status: 'named'; readonly name: string; readonly creation: number };
 
 export type AcceptorEvent = HandshakeEvent | Decision;
@@ -290,8 +287,7 @@ export class Acceptor {
   }
 
   /**
-   * A node that asks for a name and the node that gives the name treat each other as hidden. OTP sends
-   * NAME_ME back, too.
+   * A node that asks for a name and the one that gives it are hidden to each other. OTP returns NAME_ME too.
    */
   get #localFlags(): DistFlags {
     const { flags } = this.#options.local;

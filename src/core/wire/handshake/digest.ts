@@ -55,10 +55,7 @@ export class Transcript {
     this.#hash.update(Uint8Array.of(body.length >> 8, body.length & 0xff)).update(body);
   }
 
-  /**
-   * Call it after all calls of `add`. `challenge` is the initiator's challenge, which is sent together
-   * with its proof.
-   */
+  /** Call it after all calls of `add`. `challenge` is the initiator's, which is sent with its proof. */
   proofs(
     cookie: string,
     challenge: number,

@@ -86,10 +86,7 @@ export interface CloseAction {
    * one connection is kept.
    */
   readonly status?: StatusWord;
-  /**
-   * The challenge of the peer looked like the challenge of a Beamish node, probably by chance. Connect again
-   * at once.
-   */
+  /** The peer's challenge looked like that of a Beamish node, probably by chance. Connect again at once. */
   readonly retry?: true;
 }
 

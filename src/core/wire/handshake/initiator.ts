@@ -52,10 +52,7 @@ export type InitiatorEvent =
 
 export type InitiatorAction =
   | HandshakeAction
-  /**
-   * The peer already has a connection to this node. Should the new connection replace it? Answer with
-   * `decide`.
-   */
+  /** The peer already has a connection to this node. Should the new one replace it? Answer with `decide`. */
   | { readonly type: 'ask'; readonly peer: string }
   /** Which cookie does the peer prove on another connection? Answer with `probed`. */
   | { readonly type: 'probe' };
@@ -218,8 +215,7 @@ export class Initiator {
       return this.#fail(`the peer lacks the mandatory flags ${missing.join(', ')}`, {
         why: 'old release',
       });
-    // Beamish nodes add an extension to their names. We ignore the peer's extension if this node has not sent
-    // one.
+    // Beamish nodes add an extension to their names. We ignore the peer's if this node has not sent one.
     const extension = local.extension && this.#version === 6 ? message.extension : undefined;
     if (extension === undefined && authentication === 'bound') return this.#fail(UNBOUND, { why: 'unbound' });
     const localFlags = message.version === 5 ? local.flags & 0xffffffffn : local.flags;

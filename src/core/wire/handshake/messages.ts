@@ -1,6 +1,5 @@
 /**
- * Encodes and decodes the messages of the handshake, in which two nodes exchange their names and prove that
- * they know the cookie. Decoders throw a `DecodeError` for malformed messages.
+ * Encodes and decodes the messages of the handshake. Decoders throw a `DecodeError` for malformed ones.
  *
  * @see erl_dist_protocol, Distribution Handshake
  */
@@ -85,9 +84,7 @@ export interface SendName {
 /** The answers to a name, apart from `named:`, which is followed by a name. */
 export type StatusWord = 'ok' | 'ok_simultaneous' | 'nok' | 'not_allowed' | 'alive';
 
-/**
- * Second message, from the acceptor: `s`, word. After `named:` follow name length u16, name, creation u32.
- */
+/** Second message, from the acceptor: `s`, word. `named:` precedes name length u16, name, creation u32. */
 export type SendStatus =
   | { readonly status: StatusWord }
   | { readonly status: 'named'; readonly name: string; readonly creation: number };

@@ -53,8 +53,7 @@ function classOf(error: Error): string {
     const name = NAMES.get(at);
     if (name !== undefined) return name;
   }
-  // Errors of another realm (`node:vm`, Jest) or of another copy of this package have other prototypes. Use
-  // their name.
+  // Errors of another realm (`node:vm`, Jest) or copy of this package have other prototypes. Use their name.
   return error instanceof Error && !(error instanceof BeamishError) ? 'Error' : nameOf(error);
 }
 

@@ -125,10 +125,7 @@ export function writeBytes(w: ByteWriter, bytes: Uint8Array): void {
   w.bytes(bytes);
 }
 
-/**
- * `fix` is the format for up to 15 elements, `wide` the format with a 16-bit count, and `wide + 1` the format
- * with a 32-bit count.
- */
+/** `fix` is the format for up to 15 elements. `wide` has a 16-bit count, and `wide + 1` a 32-bit count. */
 export function writeCount(w: ByteWriter, fix: number, wide: number, count: number): void {
   if (w.position + 5 > w.buffer.length) w.reserve(5);
   const b = w.buffer;

@@ -1,8 +1,7 @@
 /**
- * The payload of a control message: a message, an exit reason, or the arguments of a spawn request. Erlang
- * nodes use the external term format (`term/etf/`). Beamish nodes use MessagePack (`MsgpackPayload`), which
- * also carries values that are not Erlang terms, such as a `Map` or a `Date`. The first byte shows which
- * format it is.
+ * A payload is a message, an exit reason, or the arguments of a spawn request. Erlang nodes use the external
+ * term format (`term/etf/`). Beamish nodes use MessagePack (`MsgpackPayload`), which also carries values that
+ * are not Erlang terms, such as a `Map` or a `Date`. The first byte shows which format it is.
  */
 import { ByteWriter, encodeInto, TermDecoder, type TermDecoderOptions } from '../../term/index.ts';
 

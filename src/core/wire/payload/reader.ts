@@ -192,10 +192,7 @@ export class PackedReader {
     return ((b[p]! << 24) | (b[p + 1]! << 16) | (b[p + 2]! << 8) | b[p + 3]!) >>> 0;
   }
 
-  /**
-   * Returns a bigint if the value is too large to be exact as a number. Beamish nodes never send such values
-   * in this format.
-   */
+  /** Returns a bigint if a number would not be exact. Beamish nodes never send such values in this format. */
   #integer64(high: number): number | bigint {
     const low = this.#u32();
     const value = high * 0x1_0000_0000 + low;

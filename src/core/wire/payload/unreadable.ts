@@ -7,10 +7,7 @@ import type { Tuple } from '../../term/tuple.ts';
  */
 export class Unreadable {
   readonly error: DecodeError | LimitError;
-  /**
-   * The elements of the payload before the one that cannot be read. They show whether the message is a call
-   * or an answer.
-   */
+  /** The payload's elements before the unreadable one. They show whether it is a call or an answer. */
   readonly start: Tuple;
 
   constructor(error: DecodeError | LimitError, start: Tuple) {
