@@ -19,6 +19,7 @@ import {
   type Topology,
 } from '../src/index.ts';
 import { resolveEnv, resolveOptions } from '../src/options.ts';
+import { errorNaming, naming } from './support/messages.ts';
 
 /** It never connects. */
 const DB = postgres('postgres://127.0.0.1/shop');
@@ -74,7 +75,7 @@ describe('an OptionsError names the option, what was expected and the value', ()
     [{ name: 'a@b c' }, 'name', /no spaces/],
     [{ name: 'ä@b' }, 'name', /letters, digits/],
     [{ name: `a@${'h'.repeat(254)}` }, 'name', /at most 255 characters, got 256/],
-    [{ name: 'undefined@127.0.0.1' }, 'name', /asks another node for a name\. Set namedBy/],
+    [{ name: 'undefined@127.0.0.1' }, 'name', naming('asks', 'namedBy')],
     [{ namedBy: 'b' }, 'namedBy', /expected a node name.*got "b"/],
     [{ namedBy: 'b@127.0.0.1' }, 'name', /"undefined@host".*got "a@127.0.0.1"/],
     [{ namedBy: 'b@127.0.0.1', name: 'undefined@short' }, 'name', /with a long host/],
@@ -93,7 +94,7 @@ describe('an OptionsError names the option, what was expected and the value', ()
     [{ listen: { port: 1.5 } }, 'listen.port', /whole number/],
     [{ listen: { host: '' } }, 'listen.host', /expected an address/],
     [{ listen: { hots: 'x' } }, 'listen.hots', /known are: host, port/],
-    [{ listen: { port: 4369 } }, 'listen.port', /4369 is also the port of the port mapper/],
+    [{ listen: { port: 4369 } }, 'listen.port', naming('4369', 'port mapper')],
     [{ log: 'warning' }, 'log', /one of debug, info, warn, error, silent, or a logger.*got "warning"/],
     [{ log: { info() {} } }, 'log', /with the methods debug, info, warn, error, got an object/],
     [{ epmd: 4369 }, 'epmd', /expected an object, got 4369/],
@@ -103,7 +104,7 @@ describe('an OptionsError names the option, what was expected and the value', ()
     [{ epmd: { host: 5 } }, 'epmd.host', /expected an address, got 5/],
     [{ epmd: { mod: 'auto' } }, 'epmd.mod', /known are: mode, port, host, nodePort/],
     [{ epmd: { nodePort: 0 } }, 'epmd.nodePort', /1 to 65535, got 0/],
-    [{ allow: 'b@h' }, 'allow', /expected an array of node names and hosts, got "b@h"/],
+    [{ allow: 'b@h' }, 'allow', naming('an array', 'got "b@h"')],
     [{ allow: ['b@h', 'x@y@z'] }, 'allow[1]', /a@host.*got "x@y@z"/],
     [{ allow: [''] }, 'allow[0]', /got ""/],
     [{ allow: ['@h'] }, 'allow[0]', /got "@h"/],
@@ -275,10 +276,10 @@ describe('an OptionsError names the option, what was expected and the value', ()
     await expect(startNode({ env: null as unknown as Env })).rejects.toThrow(/^env: expected .*, got null/);
     await expect(startNode({ env: 5 as unknown as Env })).rejects.toThrow('env: expected an object, got 5');
     await expect(startNode({ env: { log: null as unknown as Log } })).rejects.toThrow(
-      'env.log: expected an object, or undefined for the default, got null',
+      errorNaming('OptionsError', 'env.log:', 'an object', 'got null'),
     );
     await expect(startNode({ cookie: null } as unknown as NodeOptions)).rejects.toThrow(
-      'cookie: expected a value, or undefined for the default, got null',
+      errorNaming('OptionsError', 'cookie:', 'undefined', 'got null'),
     );
   });
 
@@ -410,7 +411,7 @@ describe('the option `exports`', () => {
       erlang: true,
     });
     expect(refusal({ exports: { math: true } }).message).toMatch(
-      /^exports\.math: .*only erlang and tools can be true/,
+      naming(/^exports\.math: /, 'erlang and tools'),
     );
     expect(refusal({ exports: { erlang: false } }).option).toBe('exports.erlang');
     expect(refusal({ exports: { math: { add: 1 } } }).message).toBe(

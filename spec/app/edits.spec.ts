@@ -13,6 +13,7 @@ import {
   startNode,
 } from '../../src/index.ts';
 import { simulate } from '../properties/common.ts';
+import { naming } from '../support/messages.ts';
 import { warningsTo } from '../support/output.ts';
 import { SEED } from '../support/seeds.ts';
 
@@ -260,7 +261,7 @@ describe('an edit', () => {
   it('with a wrong option is logged and rejects, until the next edit', () =>
     inProgram(async (load, log) => {
       const node = await load([counter(1)])();
-      await expect(load([counter(2), counter(3)])()).rejects.toThrow('a name that no other entity has');
+      await expect(load([counter(2), counter(3)])()).rejects.toThrow(naming('a name', 'no other entity'));
       expect(log).toEqual([expect.stringMatching(/entities\[1\].*APP_RELOAD_FAILED/)]);
       expect(await node.call(a, 'add')).toBe(1);
       expect(await load([counter(10)])()).toBe(node);
@@ -307,7 +308,7 @@ describe('an edit', () => {
         expect(await load([counter(10)], {}, () => setups.push(2))()).toBe(node);
         expect([await node.call(a, 'add'), setups, log]).toEqual([1, [1], []]);
         load([counter(1, 'other')]);
-        expect(log).toEqual([expect.stringContaining('a second appNode() with the entities [other]')]);
+        expect(log).toEqual([expect.stringMatching(naming('second appNode()', '[other]'))]);
       },
       { NODE_ENV: 'production' },
     ));

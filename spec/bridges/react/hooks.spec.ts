@@ -7,6 +7,7 @@ import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { allClients } from '../../../src/bridges/browser/status.ts';
 import { useFeed, useLatest, usePresence, useStatus, useStream } from '../../../src/bridges/react/index.ts';
 import { Inbox } from '../../../src/core/inbox.ts';
+import { naming } from '../../support/messages.ts';
 
 const { Activity, createElement, StrictMode } = React;
 const pass = (ms = 50) => vi.advanceTimersByTimeAsync(ms);
@@ -292,7 +293,7 @@ it.runIf(Activity)('a feed that is shown again has its first events once', async
 
 it.each(['0@', '5@x'])('a feed that ignores the position and begins at %s gives an error', async (start) => {
   const { last } = await mount(() => useFeed(() => openAt(start), [], { first: PAGE }));
-  expect(last().error?.message).toContain(`ends at position 2@x, but the feed goes on from ${start}`);
+  expect(last().error?.message).toMatch(naming('position 2@x', `from ${start}`));
   expect([last().events, streams[0]!.isClosed]).toEqual([['one', 'two'], true]);
 });
 

@@ -4,6 +4,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { connect, type LiveOptions } from '../../../src/bridges/browser/index.ts';
 import { type CallLimits, decode, encode, type ToPage } from '../../../src/bridges/browser/protocol.ts';
 import { STATUS, type StatusSource } from '../../../src/bridges/browser/status.ts';
+import { naming } from '../../support/messages.ts';
 
 const pass = (ms: number) => vi.advanceTimersByTimeAsync(ms);
 const outcome = (call: Promise<unknown>) => call.catch((error) => error.code);
@@ -377,7 +378,7 @@ it('a client does nothing until its first call', async () => {
 });
 
 it.each([
-  ['/live?token=secret', { WebSocket: Fake }, /got '\/live'\. On a server, give a full address/],
+  ['/live?token=secret', { WebSocket: Fake }, naming("got '/live'", 'full address')],
   ['ws://test/live', {}, /no WebSocket\. Give the class/],
 ])('on a server, only the calls of a client for %s fail', async (url, options, message) => {
   vi.stubGlobal('WebSocket', undefined);

@@ -14,6 +14,7 @@ import {
 } from '../../../src/index.ts';
 import { runtimeOf } from '../../../src/node.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
+import { errorNaming } from '../../support/messages.ts';
 import { seedsFor } from '../../support/seeds.ts';
 import { slowExcept } from '../../support/slow.ts';
 
@@ -267,7 +268,9 @@ describe.each(seedsFor(20))('with seed %i', (seed) => {
   });
 
   it('a missing node, and global() in place of a name, get errors that say so', async () => {
-    await expect(a.spawnOn(a.nodes()[0], Counter, [1])).rejects.toThrow('node: expected the name of a node');
+    await expect(a.spawnOn(a.nodes()[0], Counter, [1])).rejects.toThrow(
+      errorNaming('OptionsError', 'node: expected'),
+    );
     await expect(a.global.register(name, a.spawn(Sibling))).rejects.toThrow('without global()');
     expect(() => a.global.whereis(name)).toThrow('without global()');
   });

@@ -3,6 +3,7 @@ import { platformEnv } from '../../../src/core/platform/node/index.ts';
 import { ByteWriter } from '../../../src/core/term/bytes/writer.ts';
 import { internPid } from '../../../src/core/term/identifiers.ts';
 import { actor, at, atom, EncodeError, ExitError } from '../../../src/index.ts';
+import { errorNaming } from '../../support/messages.ts';
 import { collector, once, useNodes } from '../../support/nodes.ts';
 import { watchedStreams } from '../../support/watched-streams.ts';
 import { encoder } from '../wire/control/recorder.ts';
@@ -37,7 +38,9 @@ describe('backpressure', () => {
     expect(a.send(at(name, 'sink'), 'more')).toBe(true);
     await a.drained(name);
     await a.drained('nobody@127.0.0.1');
-    await expect(a.drained('nobody')).rejects.toThrow(/expected a node name "name@host", got "nobody"/);
+    await expect(a.drained('nobody')).rejects.toThrow(
+      errorNaming('OptionsError', '"name@host"', 'got "nobody"'),
+    );
   });
 
   it('works in a process too, and drained() rejects when the process exits', async () => {

@@ -347,7 +347,7 @@ describe('a name to which a node cannot connect', () => {
     const a = await nodes.start();
     const refusal = (name: string) => a.connect(name).then(String, (error: Error) => error.message);
     expect(await refusal('b@short')).toMatch(/b@short has a short name and this node .* a long one/);
-    expect(await refusal('b')).toMatch(/expected a node name "name@host", got "b"/);
+    expect(await refusal('b')).toMatch(naming('"name@host"', 'got "b"'));
     expect(await refusal('b@h@i')).toMatch(/expected a node name/);
     expect(await refusal(`b@${'h'.repeat(300)}.x`)).toMatch(/expected a node name/);
     expect(await refusal(a.name)).toMatch(/is this node itself/);

@@ -209,7 +209,7 @@ describe('a peer without the cookie', () => {
     expect(await refusal(a, b)).toMatch(/\(option tls\)/);
     await nodes.logged(naming('peer speaks TLS', 'option tls'));
     expect(await refusal(b, a)).toMatch(naming('peer speaks TLS', 'option tls'));
-    await nodes.logged(/failed at tls: it does not speak TLS \(option tls\)/);
+    await nodes.logged(naming('at tls', 'not speak TLS', 'option tls'));
   });
 
   it('is refused even if this machine trusts its certificate', async () => {

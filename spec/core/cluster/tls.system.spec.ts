@@ -149,7 +149,7 @@ describe('two nodes with certificates of the same certificate authority', () => 
     expect(await a.ping(b.name)).toBe('pong');
     await disconnect(a, b);
     const c = await start('c', options(otherAuthority.issue({ commonName: 'node' })));
-    expect((await refused(c, b)).message).toMatch(/certificate: ours is not signed by an authority/);
+    expect((await refused(c, b)).message).toMatch(naming('certificate', 'ours', 'not signed'));
     expect(await b.ping(c.name)).toBe('pong');
   });
 });
@@ -165,7 +165,7 @@ describe('a certificate', () => {
     [
       'that is not valid yet',
       () => authority.issue({ commonName: 'node', hosts: HOSTS, days: [1, 2] }),
-      /its certificate is not valid yet \(CERT_NOT_YET_VALID\)/,
+      naming('its certificate', 'CERT_NOT_YET_VALID'),
       /certificate: ours is not valid before .* \(option tls.cert\)/,
     ],
     [

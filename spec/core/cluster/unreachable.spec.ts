@@ -1,6 +1,7 @@
 import { createServer } from 'node:net';
 import { describe, expect, it } from 'vitest';
 import { actor, at, atom, ExitError, type Node, type Pid, type Self } from '../../../src/index.ts';
+import { errorNaming } from '../../support/messages.ts';
 import { once, useNodes } from '../../support/nodes.ts';
 import { freePort } from '../../support/ports.ts';
 
@@ -81,7 +82,7 @@ describe('a request to a node that cannot be reached', () => {
     const connecting = here.connect('dark@127.0.0.1', { port }).catch(() => {});
     const client = here.client(Stock, at('dark@127.0.0.1', 'stock'), { timeout: 10 });
     await expect(client.get()).rejects.toThrow(
-      'no answer from stock at dark@127.0.0.1, whose node is not connected yet, within 10 ms',
+      errorNaming('CallTimeoutError', 'stock', 'dark@127.0.0.1', 'not connected yet', '10 ms'),
     );
     await here.stop();
     await connecting;

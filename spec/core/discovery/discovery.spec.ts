@@ -7,6 +7,7 @@ import { hosts } from '../../../src/core/discovery/hosts.ts';
 import type { Strategy, StrategyContext } from '../../../src/core/discovery/strategy.ts';
 import { ConnectionError, OptionsError } from '../../../src/core/errors.ts';
 import type { DatagramSocket } from '../../../src/core/platform/index.ts';
+import { naming } from '../../support/messages.ts';
 import { manual, start } from './peers.ts';
 import { seeded, world } from './virtual.ts';
 
@@ -724,7 +725,7 @@ describe('hosts, dns and epmd', () => {
   });
 
   it.each<[() => unknown, string, RegExp]>([
-    [() => hosts('a@b' as never), 'hosts', /expected a list of node names .* got "a@b"/],
+    [() => hosts('a@b' as never), 'hosts', naming('node names', 'got "a@b"')],
     [() => hosts(['a@b', 'a']), 'hosts[1]', /expected a node name .* got "a"/],
     [() => hosts([null as never]), 'hosts[0]', /got null/],
     [() => hosts([{ name: 'a@b', prt: 3 } as never]), 'hosts[0].prt', /unknown option/],

@@ -8,6 +8,7 @@ import { sealedFormat } from '../../../src/core/wire/gossip/sealed.ts';
 import { GossipWire } from '../../../src/core/wire/gossip/wire.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
 import { needsLoopback, needsMulticast } from '../../support/loopback.ts';
+import { naming } from '../../support/messages.ts';
 import { freeGossipPort, seeker } from './seeker.ts';
 import { LOOPBACK, world } from './virtual.ts';
 
@@ -673,7 +674,7 @@ describe('the gossip driver', () => {
     const { lines, discovery } = await seeker('a@x', { multicastIf: 'eth0' }, { ...network.env, host });
     await network.clock.advance(30_000);
     expect(network.opens).toBe(0);
-    expect(lines[0]?.message).toContain('interface "eth0" is down or has no address yet');
+    expect(lines[0]?.message).toMatch(naming('"eth0"', 'is down'));
     network.interfaces = [LOOPBACK, { ...LOOPBACK, name: 'eth0', address: '10.0.0.5', internal: false }];
     await network.clock.advance(10_000);
     expect([network.opens, network.open]).toEqual([1, 1]);

@@ -10,6 +10,7 @@ import { Logger } from '../../../src/core/platform/logger.ts';
 import { platformEnv } from '../../../src/core/platform/node/index.ts';
 import type { Stream, Streams } from '../../../src/core/platform/streams.ts';
 import { needsLoopback } from '../../support/loopback.ts';
+import { naming } from '../../support/messages.ts';
 
 const secondAddress = await needsLoopback('127.0.0.2');
 const env = platformEnv();
@@ -67,9 +68,7 @@ describe('the embedded port mapper on real sockets', () => {
   it('logs a warning if it cannot listen at one of its further addresses', async () => {
     const { client, warnings } = await serverWith({ addresses: [LOOPBACK, '203.0.113.7'] });
     expect(await client.names()).toEqual([]);
-    expect(warnings).toEqual([
-      expect.stringMatching(/cannot reach the embedded port mapper: .*203\.0\.113\.7/),
-    ]);
+    expect(warnings).toEqual([expect.stringMatching(naming('cannot reach', 'port mapper', '203.0.113.7'))]);
   });
 
   it('stays in its program if no other program can take over, and logs a warning', async () => {
@@ -78,7 +77,7 @@ describe('the embedded port mapper on real sockets', () => {
     const { client, warnings } = await serverWith({ streams, moved: () => {} });
     for (const name of ['one', 'two']) await client.register(node(name));
     expect(await client.names()).toHaveLength(2);
-    expect(warnings).toEqual([expect.stringMatching(/run "epmd -daemon" before this program.*not allowed/)]);
+    expect(warnings).toEqual([expect.stringMatching(naming('"epmd -daemon"', 'not allowed'))]);
   });
 
   it('accepts registrations only from this machine', async () => {

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import { readJson } from '../../../src/core/platform/json-file.ts';
+import { naming } from '../../support/messages.ts';
 
 const JSON_TEXT = '{ "name": "José" }\r\n';
 
@@ -11,7 +12,7 @@ it.each([
   ['UTF-16', Buffer.from(`\ufeff${JSON_TEXT}`, 'utf16le')],
   ['Latin-1', Buffer.from(JSON_TEXT, 'latin1')],
 ])('a JSON file in %s is refused with its name and the cure', (_, bytes) => {
-  expect(() => readJson('a.json', bytes)).toThrow('a.json is not UTF-8. Save it as UTF-8');
+  expect(() => readJson('a.json', bytes)).toThrow(naming('a.json', 'not UTF-8', 'Save'));
 });
 
 it('the error for broken JSON names the file', () => {

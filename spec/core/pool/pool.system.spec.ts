@@ -51,7 +51,7 @@ describe('a pool', () => {
     const refused = await errorOf(pool.client().echo(2));
     expect(refused).toBeInstanceOf(LimitError);
     expect(refused.message).toMatch(/^echo\(2\) was refused: 1 tasks wait/);
-    await expect(waiting).rejects.toThrow('echo(1) has waited 20 ms for a free worker (queue.timeout)');
+    await expect(waiting).rejects.toThrow(naming('echo(1)', '20 ms', 'queue.timeout'));
     void pool.stop();
     await expect(running).rejects.toThrow('spin() failed');
   });
@@ -95,7 +95,7 @@ describe('a pool', () => {
 
   it('replaces a worker that needs too much memory', async () => {
     await using pool = await open({ memory: 32 });
-    await expect(pool.client().fill()).rejects.toThrow('fill() failed: its thread has used up its memory');
+    await expect(pool.client().fill()).rejects.toThrow(naming('fill()', 'thread', 'memory'));
     expect(await pool.client().echo(1)).toBe(1);
   });
 

@@ -100,7 +100,7 @@ it('a call to a node that is silent says so', async () => {
   cluster.node(A).spawn(Busy, [], { name: 'kid' });
   await cluster.run(cluster.node(B).call(at(A, 'kid'), 'hi'));
   cluster.pause(A);
-  expect(await errorOf(cluster.node(B).call(at(A, 'kid'), 'hi'))).toContain(
-    'its node has not answered for 1000 ms either',
+  expect(await errorOf(cluster.node(B).call(at(A, 'kid'), 'hi'))).toMatch(
+    naming('its node', '1000 ms either'),
   );
 });

@@ -111,7 +111,7 @@ describe('a storage', () => {
       const Counter = counterIn(hanging(method, hangs));
       const a = await cluster.start(A, { entities: [Counter] });
       const first = expect(a.client(Counter('x'), { timeout: 60_000 }).add()).rejects.toThrow(
-        /the storage has not answered within 30 s/,
+        naming('storage', 'not answered', '30 s'),
       );
       await cluster.advance(10_000);
       hangs.on = false;

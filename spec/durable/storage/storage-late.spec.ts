@@ -1,6 +1,7 @@
 /** A save that the storage finishes late never replaces a newer one. */
 import { expect, it } from 'vitest';
 import { type EntitySelf, entity, memory, type Storage } from '../../../src/index.ts';
+import { naming } from '../../support/messages.ts';
 import { useCluster } from '../../support/simulated.ts';
 
 const cluster = useCluster({ seed: 5, latencyMs: [1, 3] });
@@ -59,7 +60,7 @@ it('a save that does not end blocks its key only until the next process has open
   const note = node.client(Note('ada'), { timeout: 600_000 });
   expect(await cluster.run(note.add('tea'))).toBe('saved');
   expect(await cluster.run(note.add('milk'))).toContain('has not answered within 30 s');
-  expect(await cluster.run(note.add('bread'))).toContain('has not finished an earlier write of note/ada');
+  expect(await cluster.run(note.add('bread'))).toMatch(naming('earlier write', 'note/ada'));
   expect(await cluster.run(note.add('jam'))).toBe('saved');
   await cluster.advance(600_000);
   await cluster.run(note.crash().catch(() => {}));

@@ -8,6 +8,7 @@ import postgres from 'postgres';
 import { describe, expect, it } from 'vitest';
 import { explore, pglite, SimCluster } from '../../../src/testing/index.ts';
 import { int32 } from '../../../src/testing/pglite/messages.ts';
+import { naming } from '../../support/messages.ts';
 
 const URL = 'postgres://anna:secret@db.sim/shop';
 const db = pglite({ sql: 'create table t (a serial primary key)' });
@@ -384,9 +385,7 @@ describe('the database of a machine', () => {
     await cluster.program('dump', pglite({ sql: 'copy t from stdin;\n1\n\\.' })).catch(() => {});
     expect(cluster.timeline.toString()).toContain('pg_dump --inserts');
     await cluster.program('db', pglite({ sql: 'select 1;\ncreate tabel x ()' })).catch(() => {});
-    expect(cluster.timeline.toString()).toContain(
-      'the option sql of pglite() has failed in line 2: syntax error',
-    );
+    expect(cluster.timeline.toString()).toMatch(naming('sql of pglite()', 'line 2', 'syntax error'));
   });
 });
 

@@ -6,6 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import { SimCluster } from '../../../src/testing/index.ts';
 import { outside } from '../../../src/testing/simulation/functions/index.ts';
+import { naming } from '../../support/messages.ts';
 import { needs } from '../../support/needs.ts';
 import { compileAddon, newAddon } from './addon/build.ts';
 import { enterProject, onNode } from './real-folder.ts';
@@ -38,7 +39,7 @@ describe("a run fails if an addon changes the test's folder", needs('gcc'), () =
       name: 'EscapeError',
       what: expect.stringMatching(/files\.node$/),
       where: expect.stringMatching(/main\.cjs:2:/),
-      message: expect.stringContaining(`${file} changed in the test's real folder`),
+      message: expect.stringMatching(naming(`${file} changed`, 'real folder')),
     });
   });
 

@@ -4,6 +4,7 @@ import { entity, memory, type Node } from '../../../src/index.ts';
 import { ClusterWatch } from '../../../src/tools/admin/dashboard/cluster-watch.ts';
 import type { Problem } from '../../../src/tools/admin/dashboard/messages.ts';
 import { Inspector } from '../../../src/tools/inspect/index.ts';
+import { naming } from '../../support/messages.ts';
 import { useCluster } from '../../support/simulated.ts';
 
 let storage: ReturnType<typeof memory>;
@@ -76,7 +77,7 @@ it('a key of a newer version is a problem until it starts, or its state is repai
   expect(await problemsAfter(node, 15_000)).toMatchObject([
     {
       key: 'order/1',
-      text: expect.stringMatching(/has version 3, and the code here has version 1: update this node/),
+      text: expect.stringMatching(naming('version 3', 'here has version 1', 'update')),
     },
     { key: 'order/2', title: 'order/2 needs newer code', text: expect.stringContaining('More keys may') },
   ]);

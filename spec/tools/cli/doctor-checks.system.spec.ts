@@ -93,7 +93,7 @@ describe('beamish doctor, asked about a node', () => {
     await start('plain@127.0.0.1');
     await start('secure@127.0.0.1', { tls: 'cookie' });
     const secure = await ask('secure@127.0.0.1', '--timeout', '3000');
-    expect(secure.failures.connection).toContain('secure@127.0.0.1 uses TLS and this node does not');
+    expect(secure.failures.connection).toMatch(naming('secure@127.0.0.1 uses TLS'));
     const plain = await ask('plain@127.0.0.1', '--tls', 'cookie');
     expect(plain.failures.connection).toMatch(naming('plain@127.0.0.1', 'not use TLS'));
     expect((await ask('secure@127.0.0.1', '--tls', 'cookie')).failures).toEqual({});

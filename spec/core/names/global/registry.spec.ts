@@ -11,6 +11,7 @@ import {
   tuple,
 } from '../../../../src/index.ts';
 import { runtimeOf } from '../../../../src/node.ts';
+import { errorNaming } from '../../../support/messages.ts';
 import { useNodes } from '../../../support/nodes.ts';
 
 const nodes = useNodes();
@@ -115,7 +116,7 @@ describe('a global name', () => {
       /random_exit, random_notify, notify_all or a function/,
     );
     await expect(a!.global.register('x', idle(b!), { resolve: () => undefined })).rejects.toThrow(
-      /resolve: expected .* for a process of another node/,
+      errorNaming('OptionsError', 'resolve:', 'another node'),
     );
     await expect(a!.global.register('x', pid, { ifTaken: 'maybe' as never })).rejects.toThrow(
       /ifTaken: expected one of throw, false/,

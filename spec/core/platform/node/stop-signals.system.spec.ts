@@ -8,6 +8,7 @@ import { describe, expect, it } from 'vitest';
 import { SimCluster } from '../../../../src/testing/index.ts';
 import { compiled } from '../../../support/compiled.ts';
 import { CONTAINER, describeContainer, process1Of } from '../../../support/container.ts';
+import { naming } from '../../../support/messages.ts';
 import { keepErrorsOf } from '../../../support/output.ts';
 import { slowExcept } from '../../../support/slow.ts';
 
@@ -124,7 +125,7 @@ describe('stopOnSignals', () => {
   it('is refused where a node gets no signals', async () => {
     await using cluster = new SimCluster();
     await expect(cluster.start('a@a.sim', { stopOnSignals: true })).rejects.toThrow(
-      /^stopOnSignals: simulations and worker threads get no signals/,
+      naming(/^stopOnSignals: /, 'simulations', 'no signals'),
     );
   });
 });

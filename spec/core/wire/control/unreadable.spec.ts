@@ -7,6 +7,7 @@ import { type Tuple, tuple } from '../../../../src/core/term/tuple.ts';
 import { DistDecoder } from '../../../../src/core/wire/control/decode.ts';
 import { MsgpackPayload } from '../../../../src/core/wire/payload/msgpack.ts';
 import { Unreadable } from '../../../../src/core/wire/payload/unreadable.ts';
+import { naming } from '../../../support/messages.ts';
 import { type Call, encoder, recorder, written } from './recorder.ts';
 import { data, KIB, ref, them, us, Wire } from './wire.ts';
 
@@ -60,7 +61,7 @@ describe('a message that cannot be read', () => {
     const frame = written((w) => encoder().regSend(w, us, atom('svc'), tuple(ref, 7)));
     frame[frame.length - 2] = 84;
     const { error, start } = unreadableOf(decode(frame));
-    expect(error.message).toMatch(/unknown tag 84; the sender may be a newer version/);
+    expect(error.message).toMatch(naming('unknown tag 84', 'newer'));
     expect(start).toEqual(tuple(ref));
   });
 

@@ -41,13 +41,9 @@ describe('a malformed payload', () => {
     ['a bigint without digits', 'c7010767', /hexadecimal digits of a bigint/],
     ['a typed array without its kind', 'c70008', naming('typed array', 'kind')],
     ['an extension longer than the tuple around it', 'c7030291d50d', /an extension announces 2 bytes, but/],
-    [
-      'an unknown extension',
-      '93a161d46301',
-      /unknown MessagePack extension type 99; the sender may be a newer/,
-    ],
-    ['an unknown kind of typed array', 'd40863', /unknown kind 99 of typed array; the sender may be a newer/],
-    ['an unknown tag of a term', 'c70101ff', /unknown tag 255; the sender may be a newer version/],
+    ['an unknown extension', '93a161d46301', naming('extension type 99', 'newer')],
+    ['an unknown kind of typed array', 'd40863', naming('kind 99', 'typed array', 'newer')],
+    ['an unknown tag of a term', 'c70101ff', naming('unknown tag 255', 'newer')],
     ['a typed array of half an element', 'c702080201', /not a whole number of Int16Array/],
     ['an error without a message', 'c7030991a141', naming('class, name and message')],
     [

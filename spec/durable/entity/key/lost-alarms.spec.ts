@@ -2,12 +2,13 @@
 import { describe, expect, it } from 'vitest';
 import { createMachine } from 'xstate';
 import { entity, memory, statechart } from '../../../../src/index.ts';
+import { naming } from '../../../support/messages.ts';
 import { useCluster } from '../../../support/simulated.ts';
 
 const cluster = useCluster({ seed: 1 });
 
 const HOUR = 3_600_000;
-const isLogged = () => /warn .*clock\/a has ended, and its alarms are lost/.test(cluster.timeline.toString());
+const isLogged = () => naming('warn ', 'clock/a', 'alarms are lost').test(cluster.timeline.toString());
 const withAlarm = (self) => {
   self.onAlarm(() => {});
   return { snapshot: () => self.alarm({ in: HOUR }) };

@@ -9,7 +9,7 @@ import { type Any, sleep } from '../state/lab.ts';
 
 type Code = (room: Any) => unknown;
 const KINDS = ['state', 'onSave'] as const;
-const FEED = /room\/tea.* waits for the next event of its own feed.*Return feed\.since\(\)/;
+const FEED = naming('room/tea', 'its own feed', 'feed.since()');
 const VIEW = naming('room/tea', 'its own self.latest()', 'self.deferReply()');
 
 async function collect(items: AsyncIterable<unknown>, into: unknown[] = []) {
@@ -241,7 +241,7 @@ slowExcept(describe, 0).each(KINDS)('with %s', (kind) => {
     };
     using lab = await start(kind, () => {}, { setup });
     const { name, message } = await lab.call('say', [], 60_000);
-    expect(message).toMatch(/waits for the next event of its own feed/);
+    expect(message).toMatch(naming('waits', 'its own feed'));
     expect(name === 'CallTimeoutError').toBe(kind === 'onSave');
   });
 
@@ -264,7 +264,7 @@ slowExcept(describe, 0).each(KINDS)('with %s', (kind) => {
       expect(errors).toEqual([]);
       await lab.cluster.advance(10_000);
       expect(errors).toEqual(kind === 'state' ? [expect.stringMatching(FEED)] : []);
-      expect(lab.log).toEqual([expect.stringMatching(/the next event of its own feed/)]);
+      expect(lab.log).toEqual([expect.stringMatching(naming('its own feed'))]);
     },
   );
 

@@ -103,7 +103,7 @@ describe('node.locate()', () => {
     expect(await cluster.run(a.locate(Note(`${key}`)))).toMatchObject({
       node: C,
       isRunning: false,
-      unavailable: expect.stringContaining(`${C} owns it and does not answer`),
+      unavailable: expect.stringMatching(naming(`${C} owns`, 'not answer')),
     });
   });
 

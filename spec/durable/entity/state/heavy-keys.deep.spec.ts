@@ -12,7 +12,7 @@ import { EarlierRelease, LAST_RELEASE, needsCommit } from '../../../support/rele
 import { useServer } from '../../storage/backends/postgres/server.ts';
 
 const refused = (cure: string) => expect.stringMatching(`limit for one key is 42.7 MB.*${cure}`);
-const UNLOADABLE = expect.stringMatching(/does not fit into the heap of 256 MB.*data is intact/);
+const UNLOADABLE = expect.stringMatching(naming('not fit', '256 MB', 'intact'));
 
 function cases(placeOf: () => string): void {
   /** Each call is `[times, method, ...args]`. */

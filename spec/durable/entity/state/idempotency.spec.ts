@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest';
 import { actor, type Deferred, entity, ReplyError } from '../../../../src/index.ts';
 import { converged, SimCluster, type SimNodeOptions } from '../../../../src/testing/index.ts';
+import { errorNaming } from '../../../support/messages.ts';
 import { slowExcept } from '../../../support/slow.ts';
 import { controlled, outcome } from '../controlled.ts';
 
@@ -148,7 +149,7 @@ it('only an entity with state takes the options', async () => {
   const pid = node.spawn(actor('actor', () => ({})));
   expect(() => node.client(pid, { idempotencyKey: 'a' })).toThrow(/idempotencyKey: only an entity/);
   expect(() => node.client(Account('ada'), { idempotencyKey: 1 as never })).toThrow(
-    /expected a string that is not empty/,
+    errorNaming('OptionsError', 'not empty'),
   );
 });
 

@@ -3,6 +3,7 @@ import { describe, expect, expectTypeOf, it } from 'vitest';
 import { entity, memory, type Node, ReplyError, type Storage, withContext } from '../../../../src/index.ts';
 import { converged } from '../../../../src/testing/index.ts';
 import { simulate } from '../../../properties/common.ts';
+import { naming } from '../../../support/messages.ts';
 import { warningsTo } from '../../../support/output.ts';
 import { SEED } from '../../../support/seeds.ts';
 import { controlled } from '../controlled.ts';
@@ -287,6 +288,6 @@ describe('a wrong select', () => {
     const reader = follow(world.box.raw(select));
     await world.settle();
     expect(reader.end).toBeInstanceOf(Error);
-    expect(world.log.join()).toMatch(/select: .*a synchronous function, as in self\.latest/);
+    expect(world.log.join()).toMatch(naming('select:', 'synchronous', 'self.latest'));
   });
 });

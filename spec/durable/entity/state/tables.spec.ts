@@ -136,10 +136,9 @@ it('a table refuses what is no key, no option or no plain data, and changes noth
   using lab = await start();
   const KEY = naming('key: expected', 'bigint', 'array');
   const cases: [(self: Any) => unknown, string | RegExp][] = [
-    ...[undefined, Number.NaN, new Date(Number.NaN), {}, [[1]], [undefined], Buffer.from('a')].map((key) => [
-      (self: Self) => t(self).set(key as never, 1),
-      KEY,
-    ]),
+    ...[undefined, Number.NaN, new Date(Number.NaN), {}, [[1]], [undefined], Buffer.from('a')].map(
+      (key): [Any, RegExp] => [(self: Self) => t(self).set(key as never, 1), KEY],
+    ),
     [(self) => t(self).delete('é'.repeat(513)), 'at most 1024 bytes, got 1026 for the table "t". Use a hash'],
     [(self) => t(self).set(['a'.repeat(600), 'b'.repeat(600)], 1), 'at most 1024 bytes'],
     [(self) => t(self).set(2n ** 300_000n, 1), 'at most 1024 bytes'],
@@ -404,7 +403,7 @@ describe('an error says what to do', () => {
       (self: Self) => self.feed('f').read(),
     ]) {
       const view = lab.call((self) => self.latest((() => read(self)) as Any));
-      await expect(lab.take(view, 1)).rejects.toThrow(/cannot read the .*copy what it shows into self.state/);
+      await expect(lab.take(view, 1)).rejects.toThrow(naming('cannot read', 'copy', 'self.state'));
     }
   });
 

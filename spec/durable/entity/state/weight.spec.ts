@@ -232,7 +232,7 @@ describe('a key that is over the limit', () => {
     await restart(20);
     for (let at = 0; at < 9; at += 1) await run(change);
     await restart();
-    expect(await run(count)).toMatch(/heavy\/k does not fit into the heap of 6 MB/);
+    expect(await run(count)).toMatch(naming('heavy/k', 'not fit', '6 MB'));
     await restart(20);
     expect(await run(count)).toBe(_ === 'state' ? 9 : 0);
   });

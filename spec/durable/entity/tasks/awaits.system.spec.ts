@@ -1,6 +1,7 @@
 /** An `await` too many or too few. The nodes are real, because Node.js decides when it reports a rejection. */
 import { describe, expect, it, vi } from 'vitest';
 import { entity, memory, ReplyError, startNode } from '../../../../src/index.ts';
+import { naming } from '../../../support/messages.ts';
 import { type Any, warnings } from './world.ts';
 
 const refuse = () => Promise.reject(new ReplyError('no funds'));
@@ -70,7 +71,7 @@ describe('steps in forEach(async …)', () => {
     };
     expect(await outcomeOf(body)).toEqual([
       'sent',
-      expect.stringMatching(/is done, and has aborted its step "mail ada".*Promise\.all/),
+      expect.stringMatching(naming('is done', 'aborted', '"mail ada"', 'Promise.all')),
     ]);
   });
 

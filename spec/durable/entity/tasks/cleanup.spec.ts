@@ -1,6 +1,7 @@
 /** Cleanup comes last, and gets its time. */
 import { describe, expect, it } from 'vitest';
 import { ReplyError } from '../../../../src/index.ts';
+import { naming } from '../../../support/messages.ts';
 import { beginByOldRules, type Faults, HOUR, One, play, SHIELD } from './sagas.ts';
 import { type Any, MINUTE, SECOND } from './world.ts';
 
@@ -190,7 +191,7 @@ describe('a shield that begins at an error', () => {
     tags: 'slow',
   }, async () => {
     const { story, lines } = await play(pollUntilReleased(look), { cancel: HOUR });
-    expect(lines.join()).toContain('the shield "undo" follows an error, and has waited for 10000 steps');
+    expect(lines.join()).toMatch(naming('shield "undo"', 'an error', '10000 steps'));
     expect(story).toBe('room release failed');
   });
   check('may poll for the end of a long branch', `${'room '.repeat(103)}release done`, (c) => {

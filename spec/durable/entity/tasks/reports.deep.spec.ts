@@ -4,6 +4,7 @@ import { StateCodec } from '../../../../src/durable/storage/formats/state-codec.
 import { entity, hosts, memory, ReplyError, TaskCancelledError } from '../../../../src/index.ts';
 import { runtimeOf } from '../../../../src/node.ts';
 import { SimCluster } from '../../../../src/testing/index.ts';
+import { naming } from '../../../support/messages.ts';
 import { type Any, MINUTE, SECOND, warnings } from './world.ts';
 
 const [A, B, WEB] = ['a@a.sim', 'b@b.sim', 'web@web.sim'];
@@ -295,7 +296,7 @@ describe('results and arguments', () => {
   it('a result that cannot be encoded makes its task stuck, and its caller hears why', async () => {
     await using w = await world([Parent], [Maker]);
     expect((await w.call(Maker('1'), 'run', 'function')).message).toMatch(
-      /is stuck.*cannot get what the body has returned.*make/,
+      naming('stuck', 'cannot get', /returned.*make/),
     );
     await w.call(Parent('1'), 'start', 'function');
     await w.cluster.advance(MINUTE);

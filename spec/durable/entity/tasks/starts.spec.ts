@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { entity, entityAt, memory } from '../../../../src/index.ts';
 import { SimCluster } from '../../../../src/testing/index.ts';
+import { naming } from '../../../support/messages.ts';
 import { type Any, DAY, MINUTE, type Program, SECOND, world } from './world.ts';
 
 describe('a cancelled run', () => {
@@ -177,7 +178,7 @@ describe('a method that has awaited run()', () => {
       await change(self, task);
       return receipt;
     };
-    await expect(w.run(method)).rejects.toThrow(/after await of run\(\) of the task "main".*update\(\)/);
+    await expect(w.run(method)).rejects.toThrow(naming('await of run()', '"main"', 'update()'));
     await w.advance(SECOND);
     expect([await w.look(), w.done]).toEqual([{ status: 'idle', state: {} }, []]);
   });

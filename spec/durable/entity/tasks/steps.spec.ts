@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { entity, memory, ReplyError, startNode, TaskCancelledError } from '../../../../src/index.ts';
+import { naming } from '../../../support/messages.ts';
 import { type Any, DAY, MINUTE, type Program, SECOND, world } from './world.ts';
 
 const aborted = (signal: AbortSignal) =>
@@ -199,7 +200,7 @@ describe('a step that fails', () => {
     expect(runs).toBe(4);
     expect(await w.look()).toMatchObject({
       status: 'stuck',
-      error: expect.stringContaining('its result could not be stored: too large'),
+      error: expect.stringMatching(naming('result', 'not be stored', 'too large')),
     });
   });
 
@@ -271,7 +272,7 @@ describe('a step that fails', () => {
     await w.call('start');
     await w.advance(SECOND);
     expect((await w.look()).state.log).toEqual([2, 'won 2']);
-    expect(late).toEqual(['the step "slow" had no result after its timeout of 100 ms']);
+    expect(late).toEqual([expect.stringMatching(naming('"slow"', 'timeout', '100 ms'))]);
   });
 
   it('while the body awaits another one is no unhandled rejection', async () => {

@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { entity, memory, ReplyError } from '../../../../src/index.ts';
 import { simulate } from '../../../properties/common.ts';
+import { naming } from '../../../support/messages.ts';
 import { SEED } from '../../../support/seeds.ts';
 import { type Any, DAY, MINUTE, type Program, SECOND, warnings, world } from './world.ts';
 
@@ -62,7 +63,7 @@ describe('a start that is skipped', () => {
     expect(w.lines).toEqual([expect.stringContaining('[STEP_FAILED]')]);
     await w.advance(20 * MINUTE);
     await w.call('start');
-    expect(skips(w)).toEqual([expect.stringMatching(/"send" of its last run has failed \d+ times/)]);
+    expect(skips(w)).toEqual([expect.stringMatching(naming('"send"', 'last run', /failed \d+ times/))]);
   });
 });
 

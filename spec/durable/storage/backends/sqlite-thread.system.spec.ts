@@ -17,6 +17,7 @@ import { entity, local, OptionsError, type Storage, sqlite } from '../../../../s
 import { SimCluster } from '../../../../src/testing/index.ts';
 import { bundleInto } from '../../../support/bundle.ts';
 import { compiled } from '../../../support/compiled.ts';
+import { naming } from '../../../support/messages.ts';
 import { needs } from '../../../support/needs.ts';
 import { openNodes } from '../../../support/nodes.ts';
 import { indexedCases } from '../../entity/operations/search/indexed-cases.ts';
@@ -188,7 +189,7 @@ describe('the thread of SQLite', needsLocalSqlite, () => {
       await storage.save('n/1', 3, token, details);
       console.log(threads.length);`,
     );
-    const failure = expect.stringContaining(`cannot use ${file}: the thread of SQLite has ended`);
+    const failure = expect.stringMatching(naming(file, 'thread', 'ended'));
     expect(lines).toEqual([failure, failure, '2']);
     expect(await stateIn(file, 'n/1')).toBe(3);
   });

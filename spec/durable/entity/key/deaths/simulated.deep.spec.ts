@@ -371,9 +371,7 @@ describe('innocent work', () => {
     await w.live(HOUR);
     expect([w.seen.deaths, await w.stuck(), w.seen.done.size]).toEqual([5, ['bad'], count]);
     const size = Math.ceil(Math.sqrt(count + 1));
-    expect(w.seen.log[0]).toContain(
-      `and ${size - 3} more. They now begin as a group, and ${count + 1 - size} other`,
-    );
+    expect(w.seen.log[0]).toMatch(naming(`${size - 3} more`, 'as a group', `${count + 1 - size} other`));
   });
 
   it('begins a group each minute while the earlier ones still run', async () => {

@@ -9,7 +9,7 @@ import {
   type Storage,
   singleton,
 } from '../../../../../src/index.ts';
-import { errorNaming } from '../../../../support/messages.ts';
+import { errorNaming, naming } from '../../../../support/messages.ts';
 import { useCluster } from '../../../../support/simulated.ts';
 import { jsonStorage } from '../../../storage/storage-backends.ts';
 import { counts, Job, Order, searchOf, setAll, startWith, WAITING, whereCases } from './where-cases.ts';
@@ -175,7 +175,7 @@ describe('in a cluster', () => {
     const client = await cluster.start(C, { storage });
     expect(await cluster.run(client.entityKeys(Order, { limit: 5 }))).toEqual(['a']);
     await expect(cluster.run(client.entityKeys(Order, WAITING))).rejects.toThrow(
-      'Connect this node to one that hosts order',
+      naming('Connect', 'hosts order'),
     );
   });
 });

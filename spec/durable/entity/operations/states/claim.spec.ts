@@ -4,6 +4,7 @@ import type { Arbiter, Change } from '../../../../../src/durable/storage/contrac
 import { FencedError } from '../../../../../src/index.ts';
 import { ArbiterTable } from '../../../../../src/testing/explore/arbiter-table.ts';
 import { SimCluster } from '../../../../../src/testing/index.ts';
+import { naming } from '../../../../support/messages.ts';
 
 const ONE_SHARD: Change = { type: 'claim', shards: [['cart', [7]]] };
 
@@ -97,7 +98,7 @@ it('a second change is refused while the first runs, and takes over when the fir
   const { claim, table } = setUp(cluster);
   const [first, second] = [claim('first'), claim('second')];
   await cluster.run(first.take(['cart']));
-  expect(await cluster.run(second.take(['cart']))).toContain('another OS process changes or hosts cart');
+  expect(await cluster.run(second.take(['cart']))).toMatch(naming('another OS process', 'cart'));
   await second.release();
   const { rows, owners } = table;
   const left = { rows, owners: new Map(owners) };

@@ -79,7 +79,10 @@ slowExcept(describe, 1).each([
       await stick(first, key, [key], { ...options, count: 1 });
     await first.stop();
     expect(Object.entries(await refusals(storage, 'account'))).toEqual(
-      keys.map((key) => [`account/${key}`, `till/${key} has a send in its outbox for account/${key}`]),
+      keys.map((key) => [
+        `account/${key}`,
+        expect.stringMatching(naming(`till/${key}`, 'outbox', `for account/${key}`)),
+      ]),
     );
 
     expect(await states(storage).copy(storage, { entities: ['till'], as: 'desk' })).toEqual(done(3));
@@ -101,7 +104,7 @@ slowExcept(describe, 1).each([
     }));
     await (await nodes.start({ entities: [Payer], storage })).client(Payer('ada')).pay();
     expect(await refusals(storage, 'account')).toEqual({
-      'account/ada': 'account/ada has a send in its outbox for account/ben',
+      'account/ada': expect.stringMatching(naming('account/ada', 'outbox', 'for account/ben')),
     });
   });
 

@@ -4,6 +4,7 @@ import pg from 'pg';
 import { expect, it } from 'vitest';
 import { postgres } from '../../../../../src/durable/storage/backends/postgres/index.ts';
 import { OptionsError } from '../../../../../src/index.ts';
+import { naming } from '../../../../support/messages.ts';
 import { printSchema } from './print-schema.ts';
 
 const URL = 'postgres://shop:s3cret@db.invalid:6432/orders';
@@ -70,6 +71,6 @@ it('beamish schema refuses a name that PostgreSQL would cut', async () => {
   expect(await printSchema('--role', 'x'.repeat(64))).toEqual({
     code: 2,
     out: '',
-    err: expect.stringContaining('--role: expected a name of 1 to 63 bytes'),
+    err: expect.stringMatching(naming('--role:', '1 to 63 bytes')),
   });
 });

@@ -195,13 +195,16 @@ describe('with a server', needs('PostgreSQL'), () => {
   it('a malformed send fails in its transaction, and says what is wrong', async () => {
     const cases = [
       [['list', '1', 'add', [], {}], naming('args must', 'JSON array', 'got {}', 'jsonb_build_array()')],
-      [['list', '1', 'add', '"[]"', {}], 'args must be a JSON array, got "[]"'],
-      [['list', '1', 'add', { [VERBATIM]: '{}' }, {}], 'args must be a JSON array, got {}'],
+      [['list', '1', 'add', '"[]"', {}], naming('args must', 'JSON array', 'got "[]"')],
+      [['list', '1', 'add', { [VERBATIM]: '{}' }, {}], naming('args must', 'JSON array', 'got {}')],
       [['list', '1', 'add', { [VERBATIM]: '[1,' }, {}], 'invalid input syntax for type json'],
-      [['list', '1', 'add', '[]', { [VERBATIM]: '[]' }], 'context must be a JSON object, got a JSON array'],
-      [['list', '1', 'add', null, {}], 'args must be a JSON array, got NULL'],
+      [
+        ['list', '1', 'add', '[]', { [VERBATIM]: '[]' }],
+        naming('context must', 'JSON object', 'got a JSON array'),
+      ],
+      [['list', '1', 'add', null, {}], naming('args must', 'JSON array', 'got NULL')],
       [['list', '1', 'add', `["${'x'.repeat(8e6)}"]`, {}], 'at most 65,535 elements and 8 MB'],
-      [['list', '1', 'add', '[]', '[]'], 'context must be a JSON object, got a JSON array'],
+      [['list', '1', 'add', '[]', '[]'], naming('context must', 'JSON object', 'got a JSON array')],
       [['list', '1', 'add', '[]', { long: 'x'.repeat(16_384) }], 'at most 16,384 characters'],
       [['list', null, 'add', '[]', {}], naming('key must', 'NULL', "pass ''")],
       [['list/1', '', 'add', '[]', {}], naming('entity must', 'slash', "got 'list/1'")],
@@ -819,7 +822,7 @@ describe('with a server', needs('PostgreSQL'), () => {
     await node.stop();
     await send('1', '[]', 'add', 'other');
     const source = states(postgres(running.server.url, { schema }));
-    await expect(source.copy(memory())).rejects.toThrow('a send from SQL waits for other/1');
+    await expect(source.copy(memory())).rejects.toThrow(naming('send from SQL', 'other/1'));
     expect(await source.copy(memory(), { entities: ['list'] })).toMatchObject({ copied: 1 });
     await send('b');
     await expect(source.copy(memory(), { entities: ['list'], as: 'row' })).rejects.toThrow(
