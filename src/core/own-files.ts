@@ -1,14 +1,10 @@
 import { pathToFileURL } from 'node:url';
 
-/**
- * The address of the module with this code. In a program that was bundled as CommonJS, `import.meta.url` is
- * undefined.
- */
+/** The address of this module. In a program that was bundled as CommonJS, `import.meta.url` is undefined. */
 export const OWN_MODULE: string = import.meta.url ?? pathToFileURL(__filename).href;
 
 /**
- * The folder with the code of this package: `src/`, or `dist/`, where the build puts this module into
- * `dist/shared/`.
+ * The folder with this package's code: `src/`, or `dist/`, where this module is built into `dist/shared/`.
  */
 export const OWN_FOLDER: string = new URL('../', OWN_MODULE).href;
 

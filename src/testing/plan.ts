@@ -1,6 +1,5 @@
 /**
- * Plans of faults for a cluster, as plain data: makes random ones, checks them, and shrinks a failing one to
- * a few steps.
+ * Plans of faults for a cluster, as plain data: makes random ones, checks them, and shrinks a failing one.
  */
 import { checkBoolean, checkMs, checkOptions, wrongOption } from '../core/checks.ts';
 import type { LinkSettings } from './simulation/links.ts';

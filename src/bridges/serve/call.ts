@@ -1,9 +1,6 @@
 import type { Pid } from '../../core/term/identifiers.ts';
 
-/**
- * A call from Elixir that has not ended when the called function returns: it waits for a promise, or sends a
- * stream.
- */
+/** A call from Elixir that outlasts the called function: it waits for a promise, or sends a stream. */
 export class Call {
   readonly ref: Uint8Array;
   /** The file and the function, in the form that `Modules` uses. */

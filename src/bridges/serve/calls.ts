@@ -18,10 +18,7 @@ const ABORT_GRACE_MS = 1_000;
 /** A call that takes longer is reported to Elixir. If the caller has ended, Elixir then cancels the call. */
 const LONG_MS = 1_000;
 
-/**
- * Runs the calls that Elixir sends. If a function returns no promise, its result is written at once, without
- * a `Call`.
- */
+/** Runs the calls that Elixir sends. A result that is no promise is written at once, without a `Call`. */
 export class Calls {
   readonly #pipe: Pipe;
   readonly #modules: Modules;
@@ -115,10 +112,7 @@ export class Calls {
     await this.#finish(call, begin(), convert, flags);
   }
 
-  /**
-   * Lets a function run in an OpenTelemetry span below the caller's span, if the user's program has
-   * OpenTelemetry.
-   */
+  /** Runs a function in an OpenTelemetry span below the caller's, if the user's program has OpenTelemetry. */
   async #traced(name: string, trace: string, run: () => unknown): Promise<() => unknown> {
     this.#tracing ??= tracing(() => this.#modules.require('@opentelemetry/api'));
     const traces = await this.#tracing;

@@ -3,10 +3,7 @@ import { isError, messageOf, nameOf } from '../../core/errors.ts';
 import { type Tuple, tuple } from '../../core/term/tuple.ts';
 
 const INTERNAL = /\bbeamish\.mjs:|\bnode:/;
-/**
- * The folder of installed packages. Source maps name it also for code that a bundler has copied into one
- * file.
- */
+/** The folder of installed packages. Source maps name it also for code in a bundle. */
 const PACKAGE = /[\\/]node_modules[\\/]/;
 /** The stack of a syntax error can begin with the file and the line number, such as `/shop/hello.js:3`. */
 const PLACE = /^(?:file:\/\/)?\/.*:\d+$/m;
@@ -17,8 +14,7 @@ const MAX_CAUSES = 5;
 type ErrorTerm = Tuple<readonly [name: string, message: string, stack: string[]]>;
 
 /**
- * Returns `{Name, Message, Stack}` for anything that was thrown. `Stack` has one text for each line. Never
- * throws.
+ * Returns `{Name, Message, Stack}` for any thrown value. `Stack` has one text for each line. Never throws.
  */
 export function describeError(thrown: unknown): ErrorTerm {
   try {

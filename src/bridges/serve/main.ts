@@ -80,8 +80,7 @@ async function start([dir, files]: readonly [string, readonly string[]]): Promis
 }
 
 /**
- * Ignores errors. A file that fails now fails again when one of its functions is called, and the caller gets
- * the error.
+ * Ignores errors. A file that fails now fails again at a call of its functions, whose caller gets the error.
  */
 async function load(file: string): Promise<void> {
   await modules.load(file).catch(() => undefined);

@@ -88,8 +88,7 @@ export class Modules {
     }
     const [first, second] = found;
     if (first !== undefined) {
-      // There is no warning for a `.ts` file beside a `.js` file, because it is usually the source of that
-      // file.
+      // A `.ts` file beside a `.js` file gets no warning, because it is usually the source of that file.
       if (first !== full && second?.endsWith('js'))
         console.warn(
           `'${file}' means ${first}, not ${second}. Remove one of them, or name the file with its extension [MODULE_AMBIGUOUS]`,
@@ -132,10 +131,7 @@ async function hasLargeMap(url: string): Promise<boolean> {
   return true;
 }
 
-/**
- * Whether a file is surely a CommonJS module. In Elixir projects, no package.json says this about `.js`
- * files.
- */
+/** Whether a file is surely CommonJS. In Elixir projects, no package.json says this about `.js` files. */
 function isCommonJs(url: string): boolean {
   return (
     url.endsWith('.cjs') || (url.endsWith('.js') && !EXPORT.test(readFileSync(fileURLToPath(url), 'utf8')))

@@ -22,10 +22,7 @@ const LEVELS = {
   assert: 'error',
 } as const satisfies Partial<Record<keyof Console, Level>>;
 
-/**
- * A line without an end is written to the log when it is longer than this, or when nothing follows for
- * `PAUSE_MS`.
- */
+/** A line without an end is logged when it is longer than this, or when nothing follows for `PAUSE_MS`. */
 const MAX_LINE_LENGTH = 8_192;
 const PAUSE_MS = 1_000;
 

@@ -6,12 +6,8 @@
  * The reference says which call a frame belongs to. Elixir chooses it, and gets it back unchanged.
  */
 
-/** Frames from Elixir. */
 export const From = {
-  /**
-   * `{Dir, Files}`: the first frame. The folder of the user's modules, and the files to load before the first
-   * call.
-   */
+  /** `{Dir, Files}`: the first frame. The user's folder of modules, and the files to load before any call. */
   CONFIG: 0,
   /**
    * `{Function, Flags, Caller, Trace}` and the list of arguments: a call. `Function` is the file, a zero
@@ -32,7 +28,6 @@ export const From = {
   LOAD: 6,
 } as const;
 
-/** Frames to Elixir. */
 export const To = {
   READY: 0,
   /** The result of a call. For a stream, it only marks the end. */

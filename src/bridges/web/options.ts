@@ -1,4 +1,3 @@
-/** The options of `serve()`, and their checks. */
 import type { IncomingMessage } from 'node:http';
 import {
   checkFunction,

@@ -21,7 +21,10 @@ export type LogicEvent<Logic extends StatechartLogic> = Parameters<Logic['transi
 
 export type LogicSnapshot<Logic extends StatechartLogic> = ReturnType<Logic['transition']>;
 
-/** Machines of another XState version do not tell whether their input is required, so it is optional. */
+/**
+ * Machines of another version of XState do not tell whether their input is required, so it counts as
+ * optional.
+ */
 export type LogicInput<Logic extends StatechartLogic> = Logic extends AnyActorLogic
   ? InputFrom<Logic>
   : Parameters<Logic['getInitialSnapshot']>[1];

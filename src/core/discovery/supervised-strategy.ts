@@ -39,7 +39,10 @@ export class SupervisedStrategy {
     this.#context = context;
   }
 
-  /** @throws OptionsError if the strategy's first run throws it. After any other error, it starts again */
+  /**
+   * @throws OptionsError if the strategy throws it in its first run. After any other error, the strategy is
+   *   started again
+   */
   async start(): Promise<void> {
     const context = this.#context;
     const scope: StrategyScope = new StrategyScope(this.#env, (error) => this.#crashed(scope, error));

@@ -1,7 +1,4 @@
-/**
- * Sends requests to the port mapper of this or another machine. Each request needs its own connection. The
- * connection of a registration stays open: the port mapper frees the name when it closes.
- */
+/** Sends requests to the port mapper of this or another machine. */
 import { ConnectionError, DecodeError, LimitError, NameTakenError } from '../errors.ts';
 import { foreignPortMapper, silentPortMapper } from '../platform/advice.ts';
 import type { Clock } from '../platform/clock.ts';
@@ -23,10 +20,7 @@ import {
 
 /** OTP waits 10 s. */
 export const EPMD_TIMEOUT_MS = 5_000;
-/**
- * When a node frees its name, the port mapper closes the connection. If that takes longer than this, the node
- * closes the connection.
- */
+/** A node that frees its name waits this long for the port mapper to close the connection, then closes it. */
 const UNREGISTER_TIMEOUT_MS = 500;
 /** Enough for ten thousand nodes with names of 80 bytes. */
 const MAX_RESPONSE_BYTES = 1_048_576;
@@ -206,8 +200,7 @@ export class EpmdClient {
         }
       };
       stream.start({
-        // Bytes after the response are ignored. The connection stays open, because it may hold a
-        // registration.
+        // Ignores bytes after the response. The connection stays open, because it may hold a registration.
         data: (chunk) => {
           if (isDone) return;
           received = Buffer.concat([received, chunk]);

@@ -13,12 +13,11 @@ interface Entry {
 }
 
 /**
- * The names that the embedded port mapper holds. This is the port mapper that runs inside of a Beamish node.
+ * The names that the embedded port mapper holds.
  *
- * Each registration gets a creation, the number that differs after each start of a node. A name that is
- * registered again gets the next number. A new name gets a random number. OTP begins with the time in seconds
- * instead. Here that could give the same number twice, because another node may start the next port mapper
- * within the same second.
+ * Each registration gets a creation. A name that is registered again gets the next number. A new name gets a
+ * random number. OTP begins with the time in seconds instead. Here that could give the same number twice,
+ * because another node may start the next port mapper within the same second.
  */
 export class Directory {
   readonly #byName = new Map<string, Entry>();

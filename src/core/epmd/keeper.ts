@@ -1,5 +1,5 @@
 /**
- * Keeps a node registered with the port mapper (EPMD) of its machine.
+ * Keeps a node registered with the port mapper of its machine.
  *
  * In mode `auto`, a node that finds no port mapper starts one itself (the embedded port mapper). When that
  * node stops, all other nodes of the machine lose their registration and retry, first at once and then after
@@ -13,9 +13,8 @@
  * A new port mapper does not know all names at first. So it delays responses to lookups of unknown names
  * (`mapper.ts`), and `lookup()` retries while no port mapper runs.
  *
- * The first registration gives the node its creation, a number that differs after each start. The node keeps
- * it, because its process ids contain it. Erlang nodes do the same, but register again only after two
- * seconds.
+ * The first registration gives the node its creation. The node keeps it, because its process ids contain it.
+ * Erlang nodes do the same, but register again only after two seconds.
  */
 
 import { ConnectionError, messageOf, NameTakenError } from '../errors.ts';
@@ -47,8 +46,7 @@ import { type EmbeddedEpmd, isLoopback, isThisMachine, ownAddresses, startEmbedd
 export type EpmdMode = 'auto' | 'external' | 'embedded' | 'off';
 
 /**
- * `owner`: this node runs the port mapper. `guest`: this node is registered with another port mapper. `none`:
- * not registered.
+ * `owner`: this node runs the port mapper. `guest`: it is registered with another. `none`: not registered.
  */
 type EpmdRole = 'none' | 'guest' | 'owner';
 
@@ -56,10 +54,7 @@ type EpmdRole = 'none' | 'guest' | 'owner';
 const RETRY_MS = { min: 50, max: 250 } as const;
 /** The pause if another node has the name. It stays taken until that node stops. */
 const NAME_TAKEN_RETRY_MS = 1_000;
-/**
- * A node that is not registered again after this time logs a warning. Usually a new port mapper runs much
- * earlier.
- */
+/** A node that is not registered again after this time warns. Usually a new port mapper runs much earlier. */
 const UNUSUAL_GAP_MS = 5_000;
 /** Erlang's port mapper may just be restarting. It could not start if this node took its port. */
 const RESTART_MS = 3_000;
@@ -106,10 +101,7 @@ export class EpmdKeeper {
   #node: NodeToRegister | undefined;
   #server: EmbeddedEpmd | undefined;
   #registration: EpmdRegistration | undefined;
-  /**
-   * After the first registration, a port mapper that this node starts replaces a port mapper that has
-   * stopped.
-   */
+  /** After the first registration, a port mapper that this node starts replaces one that has stopped. */
   #wasRegistered = false;
   #keeping: Promise<void> | undefined;
   #stopped: Promise<void> | undefined;
@@ -185,8 +177,7 @@ export class EpmdKeeper {
       try {
         return await this.#client.lookup(name, host, wait);
       } catch (error) {
-        // The port mapper of this machine may know the node, although it does not listen at the node's
-        // address.
+        // This machine's port mapper may know the node, although it does not listen at the node's address.
         if (!this.#refusedHere(error, host)) throw error;
         return await this.#client.lookup(name, undefined, wait);
       }
@@ -328,8 +319,7 @@ export class EpmdKeeper {
   }
 
   /**
-   * Retries a request while no port mapper runs on this machine, for `LOOKUP_RETRY_MS` after the first
-   * failure.
+   * Retries a request while this machine has no port mapper, for `LOOKUP_RETRY_MS` after the first failure.
    */
   async #retryHere<T>(
     host: string | undefined,
@@ -364,10 +354,7 @@ function loopbackOf(host: Host): readonly string[] {
   return own.length === 0 ? LOOPBACK : own;
 }
 
-/**
- * Returns the addresses to listen at; `undefined` means all interfaces. Loopback is first, because the nodes
- * register there.
- */
+/** Returns the addresses to listen at (`undefined`: all). Loopback is first, because nodes register there. */
 function listenAddresses(
   listenHost: string | undefined,
   loopback: readonly string[],

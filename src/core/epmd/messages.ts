@@ -1,6 +1,5 @@
 /**
- * Encodes and decodes the messages of the port mapper (EPMD). A Beamish node can be the port mapper of its
- * machine: the embedded port mapper. `server.ts` decides what it answers.
+ * Encodes and decodes the messages of the port mapper (EPMD).
  *
  * All numbers are big-endian. A connection has one request. The port mapper closes it after its response,
  * except after the response to a registration.
@@ -18,10 +17,7 @@ export const PROTOCOL_TCP = 0;
 /** Distribution protocol versions that this package speaks: 5 (before OTP 23) and 6 (OTP 23 and later). */
 export const HIGHEST_VERSION = 6;
 export const LOWEST_VERSION = 5;
-/**
- * Lowest creation of a node. Lower numbers had another meaning before OTP 23: a receiver may take them for
- * "any creation".
- */
+/** Lowest creation of a node. Before OTP 23, lower ones had another meaning, and may be taken for "any". */
 export const LOWEST_CREATION = 4;
 /** OTP's port mapper cannot look up a name of exactly this length. */
 const MAX_NAME_BYTES = 255;

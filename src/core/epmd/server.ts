@@ -38,9 +38,7 @@ export interface EmbeddedEpmdOptions {
   readonly addresses: readonly (string | undefined)[];
   readonly port: number;
   readonly maxSockets: number;
-  /**
-   * For this time after the start, a lookup of an unknown name waits until the name is registered. @default 0
-   */
+  /** For this time after the start, a lookup of an unknown name waits until it is registered. @default 0 */
   readonly settleMs?: number;
   /** Whether to listen also at other addresses where the registered nodes are looked up. @default false */
   readonly followsNodes?: boolean;
@@ -62,8 +60,7 @@ export interface EmbeddedEpmd {
   /** Answers a connection. @param state - what another port mapper knew about it */
   accept(stream: Stream, state?: ConnectionState): void;
   /**
-   * Makes sure that other nodes find the registered nodes as long as these run. Is done after each
-   * registration, too.
+   * Makes sure that other nodes find the registered nodes while these run. Also done after each registration.
    */
   serveNodes(): void;
   /** All names are then free. Idempotent. */

@@ -1,6 +1,9 @@
 import { type Channel, channel } from 'node:diagnostics_channel';
 
-/** One kind of event. Code that emits many stores this object, because finding it by name is slower. */
+/**
+ * One kind of event. Code that emits many of them stores this object, because it would be slower to find it
+ * by name each time.
+ */
 export class EventPoint {
   readonly #telemetry: Telemetry;
   readonly #channel: Channel;
@@ -19,8 +22,9 @@ export class EventPoint {
 }
 
 /**
- * A node's counters, such as `gossip.ignored.malformed`, and events. An event is a counter that is also
- * published on the channel `beamish:<name>` of `node:diagnostics_channel`, as `{ node, ...data }`.
+ * The counters and events of a node. A counter is a number with a name (`gossip.ignored.malformed`). An event
+ * is a counter that is also published: on the channel `beamish:<name>` of `node:diagnostics_channel`, as
+ * `{ node, ...data }`.
  */
 export class Telemetry {
   /** Changes once, if the node gets its name from another node. */
@@ -33,7 +37,9 @@ export class Telemetry {
     this.node = node;
   }
 
-  /** Code that runs for each message should count in its own variable, and add the sum here less often. */
+  /**
+   * Code that runs for each message should count in a variable of its own, and add the sum here less often.
+   */
   count(name: string, by = 1): void {
     this.#counters.set(name, (this.#counters.get(name) ?? 0) + by);
   }

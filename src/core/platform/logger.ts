@@ -17,12 +17,17 @@ export type LogLevel = 'debug' | 'info' | 'warn' | 'error';
 export const LOG_LEVELS: readonly LogLevel[] = ['debug', 'info', 'warn', 'error'];
 
 export interface RecentLine {
-  /** When the line was written, in milliseconds since 1970. Each line is later than the one before. */
+  /**
+   * When the line was written, in milliseconds since 1970. Each line has a later time than the one before.
+   */
   readonly atMs: number;
   readonly level: LogLevel;
   readonly area: string;
   readonly message: string;
-  /** How many lines this stands for: a warning or error replaces earlier ones that differ only in numbers. */
+  /**
+   * For how many lines this one stands: a warning or error replaces earlier ones that differ from it only in
+   * their numbers.
+   */
   readonly count: number;
   /** When the first of these lines was written. */
   readonly sinceMs: number;

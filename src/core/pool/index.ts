@@ -449,7 +449,6 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
     else if (next !== undefined) this.#limitTime(next);
   }
 
-  /** Gives waiting tasks to a worker. */
   #feed(worker: PoolWorker): void {
     if (this.#workers.states.get(worker)?.stopped.size !== 0) return;
     const { tasksPerWorker } = this.#o;

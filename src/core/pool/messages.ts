@@ -43,7 +43,6 @@ const CONTAINERS = {
 /** The number of a process, which is part of its pid. */
 type Number = number;
 
-/** From the pool to a worker. */
 export type ToWorker =
   /** Start the actor as the process with this number. */
   | {
@@ -112,7 +111,6 @@ export type ToWorker =
   /** The result of a `do` that has an `id`. */
   | { readonly kind: 'done'; readonly id: number; readonly result?: Packed; readonly error?: Packed };
 
-/** From a worker to the pool. */
 export type FromWorker =
   /** The module is loaded. */
   | { readonly kind: 'loaded'; readonly name: string; readonly isJson: boolean }
@@ -271,10 +269,7 @@ function isCloneable(value: unknown, buffers: Uint8Array[], seen: Set<object>): 
   return true;
 }
 
-/**
- * Whether `postMessage` copies an object of this class. Objects of other classes would lose their data or
- * methods.
- */
+/** Whether `postMessage` copies an object of this class. Others would lose their data or methods. */
 function isBuiltIn(value: object): boolean {
   return [Date, RegExp, ArrayBuffer, SharedArrayBuffer].some((type) => value.constructor === type);
 }

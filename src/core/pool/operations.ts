@@ -35,10 +35,7 @@ const waiting = ({ signal }: Operation, timeout: number | undefined) => ({
   ...(signal !== undefined && { signal }),
 });
 
-/**
- * What the node does for the processes of its workers. The names and the arguments are those in
- * `worker-system.ts`.
- */
+/** What the node does for its workers' processes. Names and arguments are those in `worker-system.ts`. */
 const OPERATIONS = {
   send: ({ system, caller }: Operation, to: unknown, message: unknown) =>
     system.send(termToAddress(to), message, caller),

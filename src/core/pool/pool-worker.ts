@@ -1,7 +1,4 @@
-/**
- * One worker of a pool: a thread or an operating system process that runs the actor. This class starts it,
- * sends it tasks, and has a stand-in for each of its processes.
- */
+/** Starts one worker of a pool, sends it tasks, and has a stand-in for each of its processes. */
 import { ExitError } from '../errors.ts';
 import type { Worker, Workers } from '../platform/index.ts';
 import { atMost } from '../platform/wait.ts';
@@ -36,7 +33,6 @@ import type { Task } from './task.ts';
 import { Tickets } from './tickets.ts';
 import { takeTransfers } from './transfer.ts';
 
-/** The pool that a worker belongs to. */
 export interface WorkerOwner {
   /** The actor's `setup` is done. */
   ready(worker: PoolWorker): void;
@@ -69,10 +65,7 @@ interface PoolWorkerOptions {
   readonly url: string;
   readonly options: ResolvedPoolOptions;
   readonly owner: WorkerOwner;
-  /**
-   * Numbers for processes that earlier workers have got, but not used. Each entry is the first of `NUMBERS`
-   * numbers.
-   */
+  /** Process numbers that earlier workers have got, but not used. Each is the first of `NUMBERS` numbers. */
   readonly freeNumbers: number[];
 }
 
@@ -127,8 +120,7 @@ export class PoolWorker implements StandInWorker {
     this.#shouldStart = true;
     const { system, options, freeNumbers } = this.#o;
     if (this.#program === undefined || this.#hasEnded || system.stopping) return;
-    // If the actor starts again in this worker, the worker ignores these numbers, because it still has
-    // numbers.
+    // If the actor starts again in this worker, the worker still has numbers, and ignores these.
     this.#numbers ??= freeNumbers.pop() ?? system.reserveNumbers(NUMBERS);
     const process = system.start(this.#program, []);
     this.actor = process;
@@ -238,8 +230,7 @@ export class PoolWorker implements StandInWorker {
   }
 
   #receive(message: FromWorker | undefined): void {
-    // The user's code in the worker may also call `parentPort.postMessage()` or `process.send()`, with any
-    // value.
+    // The user's code may also call `parentPort.postMessage()` or `process.send()`, with any value.
     if (this.#hasEnded || message?.kind === undefined) return;
     switch (message.kind) {
       case 'answer': {

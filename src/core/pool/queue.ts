@@ -1,12 +1,8 @@
-/** The tasks of a pool that wait for a free worker, in their order. */
 import { ExitError, ofCall } from '../errors.ts';
 import { Mailbox } from '../process/mailbox.ts';
 import type { Task } from './task.ts';
 
-/**
- * The queue drops tasks that have failed while they waited, as soon as there are this many more of them than
- * others.
- */
+/** The queue drops tasks that have failed while they waited, once they outnumber the others by this many. */
 const MAX_FAILED = 1_000;
 
 export class TaskQueue {

@@ -1,4 +1,3 @@
-/** The processes of a worker, as the node sees them. */
 import { argsOf } from '../actor/behaviour.ts';
 import { BeamishError, messageOf, ofCall, ReplyError } from '../errors.ts';
 import { type CallContext, inContext, toHeader } from '../platform/call-context.ts';
@@ -48,7 +47,6 @@ export interface Answered {
   reject(error: unknown, why?: string): void;
 }
 
-/** The worker whose process a stand-in represents. */
 export interface StandInWorker {
   /** What a process of the worker does: the oldest request without an answer. `waiting` counts the others. */
   work(
@@ -69,9 +67,8 @@ export interface StandInWorker {
 }
 
 /**
- * Represents a process of a worker on the node. The stand-in has the pid that everybody knows. So links,
- * monitors, names, groups and calls work as for any process, and this class passes on what reaches the
- * mailbox. When the process in the worker ends, the stand-in ends with the same reason.
+ * Represents a process of a worker on the node. It passes on what reaches its mailbox. When the process in
+ * the worker ends, the stand-in ends with the same reason.
  */
 export class StandIn implements Behaviour {
   readonly hasTerminate = false;

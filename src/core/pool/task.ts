@@ -1,7 +1,4 @@
-/**
- * One call of a pool: it waits in the queue, runs on a worker, and is settled once, by its result, its time
- * limit or its caller.
- */
+/** One call of a pool. It is settled once: by its result, its time limit or its caller. */
 import { show } from '../checks.ts';
 import { BeamishError, CallTimeoutError, ExitError, ofCall } from '../errors.ts';
 import { activeContext } from '../platform/call-context.ts';
@@ -59,8 +56,7 @@ export class Task implements Answered {
   readonly #done: (task: Task, hasBegun: boolean) => void;
 
   /**
-   * @param done - called when the worker has answered. If `hasBegun` is false, another worker can run the
-   *   task
+   * @param done - called when the worker has answered. If `hasBegun` is false, another one can run the task
    */
   constructor(
     method: string,
@@ -174,8 +170,7 @@ export class Task implements Answered {
     // Maybe the program does not wait for its tasks any more when it stops the pool. That must not cause an
     // unhandled rejection.
     if (error instanceof ExitError && error.reason === SHUTDOWN) this.promise.catch(() => {});
-    // An error of ours is new, so its stack can show the code that waits. The reason of a signal belongs to
-    // the program.
+    // An error of ours is new, so its stack can show the code that waits. A signal's reason is the program's.
     if (error instanceof BeamishError) this.#resolve(rejection(error));
     else this.#reject(error);
   }
@@ -198,10 +193,7 @@ interface Shared {
   readonly unlisten: () => void;
 }
 
-/**
- * Stops tasks when their signal is aborted. All tasks of a signal share one listener, because a signal is
- * slow with many.
- */
+/** Stops tasks when their signal is aborted. They share one listener, because a signal is slow with many. */
 export class SharedSignals {
   readonly #shared = new Map<AbortSignal, Shared>();
   readonly #gaveUp: (task: Task) => void;

@@ -220,10 +220,7 @@ export class WorkerSystem extends ProcessSystem {
   }
 }
 
-/**
- * Asks the node to send `NodeUp` and `NodeDown` to a process of the worker when other nodes connect and
- * disconnect.
- */
+/** Asks the node to send `NodeUp` and `NodeDown` to a process of the worker. */
 class WorkerNodeMonitors extends NodeMonitors {
   readonly #parent: Parent;
 
@@ -276,10 +273,7 @@ class WorkerSignals extends Signals {
     this.#parent.ask(process, undefined, 'unlink', to).then(done, done);
   }
 
-  /**
-   * An exit signal from outside of the worker. It is ignored if the link was removed while the signal was on
-   * its way.
-   */
+  /** An exit signal from outside of the worker. It is ignored if the link was removed meanwhile. */
   exitOutside(process: Process, from: Pid, reason: unknown): void {
     for (const link of this.#unlinking) if (link.process === process && link.to === from) return;
     this.receiveExit(process, from, reason, 'link');

@@ -28,7 +28,9 @@ recognise(At, 'At');
  */
 export type GlobalName = string | Atom | Tuple;
 
-/** The process with a global name, on any node. Made by `global`. `T` is the type of that process. */
+/**
+ * The process registered under a global name, on any node. Made by `global`. `T` is the type of that process.
+ */
 export class Global<T = unknown> {
   readonly name: GlobalName;
   /** Never set. Holds the type, so that `Global<A>` is not assignable to `Global<B>`. */

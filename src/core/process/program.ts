@@ -5,7 +5,9 @@ import { NORMAL } from './reasons.ts';
 import { Self } from './self.ts';
 import type { AnyActor, ArgsOf } from './types.ts';
 
-/** A function that runs as a process. The process ends when the function returns, or its promise settles. */
+/**
+ * A function that runs as a process. The process ends when the function returns, or when its promise settles.
+ */
 export type Body<Args extends readonly unknown[]> = (self: Self, ...args: Args) => unknown;
 
 /**

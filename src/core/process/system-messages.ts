@@ -73,7 +73,10 @@ export class NodeDown {
 
 recognise(NodeDown, 'NodeDown');
 
-/** The type of nodes that a process wants to hear of. A connection is hidden if either node is hidden. */
+/**
+ * The type of nodes that a process wants messages about. A connection is hidden if either side is a hidden
+ * node.
+ */
 export type NodeType = 'visible' | 'hidden' | 'all';
 
 export class NodeMonitors {

@@ -94,7 +94,10 @@ export function labelAtom(label: string): Atom {
   return atom((fitsAtom(label) ? label : label.slice(0, MAX_ATOM_CHARACTERS)).toWellFormed());
 }
 
-/** `true`, `false`, `null` and `undefined` are sent as these atoms, and these atoms arrive as the values. */
+/**
+ * The JavaScript values `true`, `false`, `null` and `undefined` are sent as these atoms, and these atoms
+ * arrive as the values.
+ */
 export const TRUE = atom('true');
 export const FALSE = atom('false');
 export const NIL = atom('nil');

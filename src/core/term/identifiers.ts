@@ -4,10 +4,7 @@ import { INSPECT, PRINT } from './print.ts';
 import { WeakTable } from './weak-table.ts';
 
 interface LocalProcess {
-  /**
-   * The object that manages all processes of its node. Several nodes can run in one program, each with its
-   * own object.
-   */
+  /** The object that manages all processes of its node. Each node of a program has its own. */
   readonly system: object;
   /**
    * Whether the float 1.0 in its messages arrives as `float(1)`, and not as the number 1. The processes that

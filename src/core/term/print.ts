@@ -46,8 +46,7 @@ export function inspectTerm(value: unknown): string {
 }
 
 /**
- * Like `inspectTerm`, but returns only the beginning of a long text. It also reads only the beginning of a
- * large value.
+ * Like `inspectTerm`, but reads only the beginning of a large value, and returns only that of a long text.
  */
 export function inspectStart(value: unknown, characters: number): string {
   return cut(printAt(value, 0, printingOf(characters)), characters);

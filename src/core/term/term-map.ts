@@ -24,8 +24,7 @@ interface Entry<V> {
  */
 export class TermMap<V> {
   /**
-   * Keys that JavaScript compares as Erlang does. They need no `Entry`, which saves memory: most names are
-   * such keys.
+   * Keys that JavaScript compares as Erlang does, as most names are. They need no `Entry`, to save memory.
    */
   readonly #simple = new Map<unknown, V>();
   readonly #others = new Map<string, Entry<V>>();
@@ -107,10 +106,7 @@ function simpleKey(key: unknown): unknown {
   }
 }
 
-/**
- * In Erlang, `true`, `false`, `nil` and `undefined` are atoms. So the JavaScript value and the atom must be
- * the same key.
- */
+/** `true`, `false`, `nil` and `undefined` are atoms in Erlang, so the value and the atom must be one key. */
 function atomKey(key: Atom): unknown {
   switch (key.name) {
     case 'true':

@@ -41,10 +41,7 @@ export function showTerm(value: unknown, characters = 2_000): string {
 /** Returns a value as JSON if that loses nothing and fits into `characters`, and else as `showTerm` does. */
 export const showData = (value: unknown, characters: number): string => toText(value, characters, showTerm);
 
-/**
- * Returns a request to an actor as the call of a method: `add(3, { twice: true })`. Other requests look as in
- * `valueText`.
- */
+/** Returns a request as the call of a method, `add(3, { twice: true })`, or else as `valueText` does. */
 export function requestText(request: unknown, characters: number): string {
   const [method, ...args] = request instanceof Tuple ? request : [request];
   if (!(method instanceof Atom)) return valueText(request, characters);

@@ -147,10 +147,7 @@ function endOf(fault: Fault): Fault | undefined {
   }
 }
 
-/**
- * Returns simpler variants of a plan. Those without some of the faults come first; the others keep their
- * times.
- */
+/** Returns simpler variants of a plan, first those without some faults. The other faults keep their times. */
 export function* shrinkFaults(plan: FaultPlan): Generator<FaultPlan> {
   const { steps } = plan;
   for (let size = steps.length - 1; size >= 1; size = Math.floor(size / 2))

@@ -1,6 +1,5 @@
 /**
- * One run of `explore`: a world, its client, random faults or the fault of one point, and the check at the
- * end.
+ * One run of `explore`: a world, its client, random faults or the fault of one point, and the final check.
  */
 
 import { messageOf } from '../../core/errors.ts';

@@ -53,10 +53,7 @@ export const LINK_DEFAULTS: LinkSettings = {
 };
 
 export const LINK_OPTIONS = Object.keys(LINK_DEFAULTS);
-/**
- * TCP waits this long before it sends lost bytes again. It doubles the time after each failed try, as on
- * Linux.
- */
+/** TCP waits this long before it sends lost bytes again. The time doubles with each try, as on Linux. */
 const RETRANSMIT_MS = 200;
 const MAX_RETRANSMITS = 6;
 /** A router drops datagrams that would wait longer than this in its queue. */

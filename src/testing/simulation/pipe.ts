@@ -18,10 +18,7 @@ const FIRST_RESEND_MS = 200;
 const LONGEST_RESEND_MS = 120_000;
 
 export interface Route {
-  /**
-   * Whether the stream leads to a port mapper. A port mapper notices at once when a process on its machine
-   * ends.
-   */
+  /** Whether the stream leads to a port mapper, which notices at once when a process on its machine ends. */
   readonly isMapper: boolean;
   /** Whether both ends are on one machine, so that the stream uses no link. */
   readonly isLocal: boolean;

@@ -44,10 +44,7 @@ export class SimProcess {
   #endedSilently = false;
   #rate = 1;
   #offsetMs = 0;
-  /**
-   * When the rate last changed, `#trueClock` showed `#sinceMs`, and the clock of this process showed
-   * `#sinceOwnMs`.
-   */
+  /** When the rate last changed, `#trueClock` showed `#sinceMs`, and this process's clock `#sinceOwnMs`. */
   #sinceMs = 0;
   #sinceOwnMs = 0;
 
@@ -176,8 +173,7 @@ export class SimProcess {
   #catchUp(): void {
     if (this.#isPaused || !this.#isAlive) return;
     this.#enter();
-    // Remove the callback only after it has run. New callbacks that it causes then wait behind the remaining
-    // callbacks.
+    // Remove the callback only after it has run, so that new callbacks that it causes wait behind the others.
     try {
       const fn = this.#backlog[0];
       if (fn !== undefined) (this.around ?? call)(fn);

@@ -28,9 +28,8 @@ import type { TimelineEvent } from './timeline.ts';
 import { EPOCH_MS } from './virtual-clock.ts';
 
 /**
- * The pause until the recorder looks at all processes again, as a number of callbacks of the clock. It grows
- * by one with every `LONGER_EVERY` callbacks, up to `LONGEST_PAUSE`, so that a short test is recorded in
- * detail.
+ * The pause between two looks at all processes, in callbacks of the clock. It grows by one with every
+ * `LONGER_EVERY` callbacks, up to `LONGEST_PAUSE`, so that a short test is recorded in detail.
  */
 const FIRST_PAUSE = 8;
 const LONGEST_PAUSE = 100;
@@ -47,10 +46,7 @@ const PAUSE_PER_PEER = 0.2;
 /** Longer states are cut. Reading this many characters takes as long as reading one more process. */
 const CHARACTERS = 1_000;
 const MAX_NODES = 100;
-/**
- * If the recording has more changed properties of nodes and processes, every two moments of its older half
- * become one.
- */
+/** With more changed properties of nodes and processes, every two moments of the older half become one. */
 const MAX_CHANGES = 40_000;
 
 interface SeenProcess {
@@ -98,8 +94,7 @@ export class Recorder {
   }
 
   /**
-   * Records the present state, and then nothing more. So the end of a test does not appear as the end of all
-   * nodes.
+   * Records the present state, and then no more, so that a test's end does not look like that of all nodes.
    */
   end(): void {
     if (this.#end !== undefined) return;

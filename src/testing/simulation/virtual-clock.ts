@@ -1,4 +1,3 @@
-/** The clock of a simulation, which jumps from one timer to the next. */
 import * as xstate from 'xstate';
 import type { Clock, TimerHandle } from '../../core/platform/clock.ts';
 import { provideXState } from '../../core/platform/xstate.ts';
@@ -248,8 +247,7 @@ export class VirtualClock implements Clock {
     await this.#settle();
     for (;;) {
       if (this.#releaseOne() || this.#waiters.length === 0 || !(await this.#step())) {
-        // A wait has ended. The code of the test runs now, before anything else happens, until it waits
-        // again.
+        // A wait has ended. The test's code runs now, before anything else happens, until it waits again.
         this.#endReleased = watch?.released(true);
         await this.#settle();
         this.#endTestCode();
@@ -326,10 +324,7 @@ export class VirtualClock implements Clock {
     }
   }
 
-  /**
-   * Moves time to the next timer and returns its callback. If a wait ends earlier, moves to that time and
-   * ends it.
-   */
+  /** Moves time to the next timer and returns its callback, or to a wait that ends earlier, and ends that. */
   #dueTimer(): (() => void) | undefined {
     let limitMs = Number.POSITIVE_INFINITY;
     for (const { untilMs } of this.#waiters) if (untilMs < limitMs) limitMs = untilMs;
@@ -419,10 +414,7 @@ export class VirtualClock implements Clock {
   }
 }
 
-/**
- * Resolves when every promise that can settle has settled: `nextTick` runs after the whole queue of
- * microtasks.
- */
+/** Resolves when every promise that can settle has settled: `nextTick` runs after all microtasks. */
 async function settle(): Promise<void> {
   // If a microtask calls `nextTick`, the callback runs after all microtasks. If other code calls it, the
   // callback runs before them.

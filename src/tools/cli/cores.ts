@@ -72,8 +72,7 @@ export async function startOnCores(command: Command, input: Input, io: Io): Prom
       });
       let node: string | undefined;
       const stop = (): void => {
-        // systemd sends SIGTERM to all processes of a service, and a second signal would end the node at
-        // once.
+        // systemd sends SIGTERM to a service's every process, and a second signal would end the node at once.
         if (node !== undefined && child.connected) child.disconnect();
         else child.kill('SIGTERM');
       };

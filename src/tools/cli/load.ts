@@ -12,16 +12,12 @@ export interface LoadedModule {
   /** Other nodes may spawn them. */
   readonly actors: readonly AnyActor[];
   readonly entities: readonly AnyEntity[];
-  /**
-   * The default export, if it is a function and no entity. `beamish start` calls it when the node has
-   * started.
-   */
+  /** The default export, if it is a function and no entity. `beamish start` calls it once the node is up. */
   readonly setup: ((node: Node) => unknown) | undefined;
 }
 
 /**
- * @throws UsageError if the file does not exist, if it needs a transpiler, or if a node can use
- *   none of the exports
+ * @throws UsageError if the file is missing or needs a transpiler, or if a node can use none of the exports
  */
 export async function loadModule(file: string): Promise<LoadedModule> {
   const exports = await importFile(file);
@@ -62,10 +58,7 @@ function isActor(value: unknown): value is AnyActor {
   return typeof name === 'string' && typeof behave === 'function';
 }
 
-/**
- * Whether a value comes from `entity()` or `singleton()`, even if the module imports another copy of this
- * package.
- */
+/** Whether a value comes from `entity()` or `singleton()`, even from another copy of this package. */
 function isEntity(value: unknown): value is AnyEntity {
   return typeof value === 'function' && Object.hasOwn(value, Symbol.for('beamish.entity'));
 }

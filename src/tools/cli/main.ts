@@ -87,8 +87,7 @@ const io: Io = {
 
 const code = await runProgram(process.argv.slice(2), version, io);
 process.exitCode ||= code;
-// Timers and connections of a module that `beamish start` has loaded would keep this program running without
-// its node.
+// Timers and connections of a loaded module would keep this program running without its node.
 setTimeout(async () => {
   // A slow reader of a pipe must get all of the output.
   for (const output of [process.stdout, process.stderr])

@@ -22,8 +22,7 @@ export const nodes: Command = {
 
 /**
  * Beamish nodes have a process with the name `beamish`, which answers the question. Erlang nodes have no such
- * process. There we ask the process `rex`, the server of Erlang's module `rpc`. All releases from OTP 23 to
- * 29 have it.
+ * process. There we ask the process `rex`, the server of `rpc`, which OTP 23 to 29 all have.
  */
 async function connectedTo(node: Node, peer: string, timeoutMs: number): Promise<string[]> {
   const options = { timeout: timeoutMs };
@@ -32,8 +31,7 @@ async function connectedTo(node: Node, peer: string, timeoutMs: number): Promise
   } catch (error) {
     if (!(error instanceof ExitError) || error.reason !== atom('noproc')) throw error;
   }
-  // The request must name a group leader: the process that prints what the called function writes to stdout.
-  // This function writes nothing, so the group leader only has to exist.
+  // The request must name a group leader. The function writes nothing, so the leader only has to exist.
   const groupLeader = node.spawn(async (self) => {
     await self.receive();
   });

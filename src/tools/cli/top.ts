@@ -16,10 +16,7 @@ const SCREEN_PROCESSES = 200;
 /** How many processes are printed if the output is not a terminal. */
 const PRINTED_PROCESSES = 20;
 
-/**
- * Switches the terminal to its second screen, and turns off the cursor and the wrapping of lines. `LEAVE`
- * undoes this.
- */
+/** Switches to the terminal's second screen, without cursor and line wrapping. `LEAVE` undoes this. */
 const ENTER = '\x1b[?1049h\x1b[?25l\x1b[?7l';
 const LEAVE = '\x1b[?7h\x1b[?25h\x1b[?1049l';
 

@@ -110,10 +110,7 @@ export class AbsentNodes {
   }
 }
 
-/**
- * Joins both lists. If discovery knows only the machine of a node, the port mapper of this machine may have
- * its name.
- */
+/** Joins both lists. If discovery knows only a node's machine, the port mapper there may have its name. */
 export function allAbsent(found: readonly AbsentNode[], unfound: readonly Unfound[]): readonly AbsentNode[] {
   const names = new Set(found.map(({ name }) => name));
   const others = new Map(unfound.filter(({ name }) => !names.has(name)).map((one) => [one.name, one]));

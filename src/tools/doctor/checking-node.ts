@@ -49,10 +49,7 @@ export function checkingNode(
   };
 }
 
-/**
- * Nodes with long names cannot connect to nodes with short names. So the name has the same kind as that of
- * the peer.
- */
+/** Nodes with long names cannot connect to nodes with short names. So the name is of the peer's kind. */
 function temporaryOptions(options: ResolvedOptions, peer: string, { host, random }: Env): ResolvedOptions {
   const alive = `beamish-check-${Buffer.from(random.bytes(4)).toString('hex')}`;
   return {

@@ -293,10 +293,7 @@ export class MissingNodes {
     else ok(`has found ${name}, and connects to it when the problem is solved`);
   }
 
-  /**
-   * @returns whether the checks are complete. They are not if the peer refuses the temporary node because of
-   *   its name
-   */
+  /** @returns whether the checks are complete. They are not if the peer refuses the temporary node's name */
   async #checkPeer(name: string, mayConnect: boolean, report: Report): Promise<boolean> {
     const { self, epmdPort, usesDatabase = false, usesTls } = this.#program;
     const at = this.#program.addressOf(name);

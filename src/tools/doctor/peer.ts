@@ -1,7 +1,4 @@
-/**
- * Finds out why one node cannot be reached: its name, its host, the port mapper there, its port, and then the
- * handshake.
- */
+/** Finds out why one node cannot be reached: its name, host, port mapper, port, and then the handshake. */
 import type { PeerAddress } from '../../core/cluster/peer-addresses.ts';
 import { causeCode } from '../../core/epmd/client.ts';
 import { ConnectionError, HandshakeError, messageOf } from '../../core/errors.ts';
@@ -13,10 +10,7 @@ import { type Report, reporter } from './finding.ts';
 import { explainLookUp, isLoopback, outerAddress } from './machine.ts';
 import { askPortMapper, exchange, listNodes, type PortMapper } from './port-mapper.ts';
 
-/**
- * The first message of a TLS client (`client_hello`), but too short. Only a server with TLS answers it with
- * an alert.
- */
+/** A TLS client's first message (`client_hello`), but too short. Only a TLS server answers with an alert. */
 const BAD_CLIENT_HELLO = Uint8Array.of(0x16, 3, 1, 0, 5, 1, 0, 0, 1, 0);
 const TLS_ALERT = 0x15;
 

@@ -441,10 +441,7 @@ export const QUESTIONS = {
 export class Evaluator {
   readonly #node: Node;
   readonly #options: { readonly timeout: number };
-  /**
-   * The parsed form of each code. All releases of Erlang can run this form, so only the first node has to
-   * parse the code.
-   */
+  /** The parsed form of each code. All releases of Erlang can run it, so only the first node has to parse. */
   readonly #parsed = new Map<string, unknown>();
 
   constructor(node: Node, timeoutMs: number) {

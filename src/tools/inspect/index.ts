@@ -1,7 +1,6 @@
 /**
- * Asks running nodes about their processes, names and groups. Each Beamish node has a function for each
- * question. On Erlang and Elixir nodes, we run the Erlang code in `erlang.ts`, which returns the same
- * objects.
+ * Asks running nodes about their processes, names and groups. A Beamish node has a function for each
+ * question. Erlang and Elixir nodes run the code in `erlang.ts`, which returns the same objects.
  */
 import type { ChartState } from '../../core/actor/statechart-states.ts';
 import type { Departure } from '../../core/cluster/index.ts';
@@ -63,8 +62,7 @@ export interface ProcessDetails extends ProcessRow {
    */
   readonly handling?: string | undefined;
   /**
-   * The oldest messages of the mailbox. On Beamish nodes, these texts and the state have the syntax of
-   * JavaScript.
+   * The oldest messages of the mailbox. On Beamish nodes, these texts and the state are in JavaScript syntax.
    */
   readonly messages: readonly string[];
   /** The answer of Erlang's `sys:get_state`. Undefined if the process has no such state. */
@@ -105,10 +103,7 @@ export interface Summary {
   readonly runQueue?: number;
   /** How long the node has run. */
   readonly uptimeMs?: number;
-  /**
-   * What the node runs, with versions: `Beamish 0.4.0` and `Node.js 26.15.1`, or `Elixir 1.18.4` and
-   * `OTP 28`.
-   */
+  /** What the node runs: `Beamish 0.4.0` and `Node.js 26.15.1`, or `Elixir 1.18.4` and `OTP 28`. */
   readonly software?: readonly string[];
   readonly pools: readonly PoolRow[];
   /** Absent on Erlang nodes. */
@@ -155,8 +150,7 @@ export interface LinkRow {
 
 export interface Links {
   /**
-   * The longest delay of a timer during the measurement. Undefined on Erlang nodes, where no process can
-   * delay the others.
+   * The longest delay of a timer while measuring. Undefined on Erlang nodes, where no process delays others.
    */
   readonly delayMs: number | undefined;
   readonly links: readonly LinkRow[];

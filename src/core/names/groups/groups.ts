@@ -25,6 +25,7 @@ export const SCOPES_SUPERVISOR = 'pg_scopes';
 
 const RESTARTS = { intensity: 10, period: 10_000 };
 
+/** The groups of the default scope `pg`, and the other scopes of this node. */
 export class Groups extends Scope implements api.Groups {
   /** @internal */
   readonly supervisor: AnyActor;

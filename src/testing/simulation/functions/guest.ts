@@ -39,8 +39,7 @@ export interface Guest {
   /** For a node that the program starts. */
   readonly env: Env;
   /**
-   * For the code of the user. The node has random numbers of its own, which so stay the same if that code
-   * changes.
+   * For the user's code. The node has its own random numbers, which so stay the same if that code changes.
    */
   readonly random: GuestRandom;
   /**

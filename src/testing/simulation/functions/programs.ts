@@ -73,8 +73,7 @@ export const PROGRAMS: readonly Replacement[] = [
           ? given
           : Object.assign(new Error(String(given)), { name }, code && { code }, detail && { detail });
       process.nextTick(() => events.emit('warning', warning));
-      // Node.js gives these warnings only once, so they would make the first run of a test different from the
-      // others.
+      // Node.js gives these warnings only once, so a test's first run would differ from the others.
       if (!ONCE.includes(warning.name)) output(`${warning.name}: ${warning.message}`);
     }),
   },

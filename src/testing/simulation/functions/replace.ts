@@ -11,7 +11,6 @@ import { forEveryone, isOwnedNow, OwnGlobals } from './own-globals.ts';
 
 export type AnyFunction = (this: unknown, ...args: never[]) => unknown;
 
-/** A call of a replaced function. */
 export interface Call {
   readonly guest: Guest;
   readonly self: unknown;
@@ -25,10 +24,7 @@ export type Simulated = (call: Call) => unknown;
 export interface Replacement {
   readonly object: object;
   readonly name: string;
-  /**
-   * The name of the function in the error of an escape. Undefined: the function is used only if functions are
-   * simulated.
-   */
+  /** The function's name in the error of an escape. Undefined: it is used only if functions are simulated. */
   readonly label?: string | undefined;
   readonly simulated: Simulated;
   /** Whether the function reads the clock or randomness, which `strict` forbids in the body of a task. */
@@ -39,10 +35,7 @@ export interface Replacement {
   readonly promisified?: () => unknown;
 }
 
-/**
- * Puts a value into an object, for the test and all programs. Returns a function that restores the former
- * one.
- */
+/** Puts a value into an object, for the test and all programs. The returned function restores the former. */
 export function put(object: object, name: PropertyKey, value: unknown): () => void {
   const share = <T>(fn: () => T): T => (isOwnedNow(object) ? forEveryone(fn) : fn());
   const restore = share(() => putNow(object, name, value));
@@ -92,10 +85,7 @@ export function replace(replacement: Replacement): () => void {
   return put(object, name, proxy);
 }
 
-/**
- * Tells the running simulation that its code uses a real function, unless Node.js, this package or XState has
- * called it.
- */
+/** Tells the simulation that its code uses a real function, unless Node.js, this package or XState does. */
 export function reportEscape(what: string): void {
   const simulation = currentSimulation();
   if (simulation === undefined) return;

@@ -1,7 +1,6 @@
 /**
  * Says why a test has ended too early. Virtual time stands still unless a method of the cluster is awaited.
- * If a test then waits for a promise of the simulation, Node.js has nothing left to do, and ends without an
- * error.
+ * If a test awaits another promise of the simulation, Node.js has nothing to do, and ends without an error.
  */
 import { outside } from './guest.ts';
 

@@ -31,10 +31,7 @@ const isSame = (one: Property, other: Property): boolean =>
     ? one === other
     : Object.is(one.value, other.value) && one.get === other.get;
 
-/**
- * Properties that are the same for all: the listeners and state of the real process, and those of
- * `copies.ts`.
- */
+/** Properties that all share: the listeners and state of the real process, and those of `copies.ts`. */
 const isCommon = (object: object, key: PropertyKey): boolean =>
   typeof key === 'symbol'
     ? /^beamish\./.test(key.description ?? '')

@@ -9,9 +9,7 @@ const MIN_BYTES = 192 * MIB;
 /** The rest is for the next run, for the garbage collector, and for what V8 does not count. */
 const SHARE = 1 / 3;
 
-/**
- * @param processes - how many such processes run at the same time. Undefined: this one must stay while it can
- */
+/** @param processes - how many such processes run at once. Undefined: this one must stay while it can */
 export function hasGrownLarge(processes: number | undefined): boolean {
   const { used_heap_size: heap, external_memory: external, heap_size_limit: heapLimit } = getHeapStatistics();
   const ofMachine = Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY);

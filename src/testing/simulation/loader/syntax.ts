@@ -37,8 +37,7 @@ interface Binding {
 export interface Converted {
   /**
    * With `$mportScope`, which has the imports as properties, it returns a generator function. Its first step
-   * gives `$mportDefine` a getter for each export. Its second step runs the module. It has one line more, at
-   * the top.
+   * gives `$mportDefine` a getter for each export. Its second step runs the module. Its first line is added.
    */
   readonly code: string;
   /** The specifiers of its static imports, in their order. */

@@ -46,8 +46,7 @@ export function actionsOf(
       checkText('method', method as string, 'the name of a method');
       if (!Array.isArray(args)) throw wrongOption('args', 'an array', show(args));
       const { node, pid, title } = wish.node === '' ? keyOf(wish) : await processOf(wish);
-      // Instead of a name, `method` may be a whole request such as `{login, "password"}`, which may contain
-      // secrets.
+      // `method` may also be a whole request such as `{login, "password"}`, which may contain secrets.
       log(`calls ${isName(method as string) ? show(method) : 'a method'} of ${title}`);
       const answer = await (node === ''
         ? callKey(inspector, pid, method as string, args)

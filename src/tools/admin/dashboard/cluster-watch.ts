@@ -209,8 +209,7 @@ export class ClusterWatch {
   #publish(): void {
     const snapshot = this.#snapshot();
     if (!snapshot.nodes.some(({ processes }) => processes !== undefined)) return;
-    // This throws if a node has sent a value that JSON cannot express. The value must not get into the
-    // history.
+    // This throws if a node has sent a value that JSON cannot express, which must not get into the history.
     const text = JSON.stringify(snapshot);
     this.history = longer(this.history, snapshot);
     for (const listener of this.#listeners) listener(text);
@@ -295,10 +294,7 @@ export class ClusterWatch {
     return latestEvents([...changes, ...lines]);
   }
 
-  /**
-   * Returns what the nodes have recorded since the last sample of the history, or undefined if the history
-   * already has it.
-   */
+  /** Returns what the nodes have recorded since the history's last sample, or undefined if it has that. */
   #takePast(watches: readonly NodeWatch[], linkCount: number, nowMs: number): readonly Sample[] | undefined {
     if (this.#hasPast) return undefined;
     this.#hasPast = true;

@@ -99,8 +99,7 @@ export class EntityQuestions {
   }
 
   /**
-   * Finds keys that have a saved state and no process, and contain the text. The search for processes finds
-   * the others.
+   * Finds the stored keys without a process that contain the text. The search for processes finds the others.
    */
   async search(text: string): Promise<FoundKeys> {
     const pages = await Promise.all(

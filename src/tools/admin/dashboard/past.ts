@@ -17,8 +17,7 @@ export function pastOf(nodes: readonly PastNode[], nowMs: number, share: number)
   const samples: Sample[] = [];
   for (let atMs = nowMs - HISTORY_SAMPLES * PERIOD_MS; atMs < nowMs; atMs += PERIOD_MS) {
     const found = nodes.flatMap(({ name, record, atMs: sentMs }) => {
-      // Each number is about the time since the previous measurement. A blocked event loop makes this time
-      // longer.
+      // Each number covers the time since the previous measurement, which a blocked event loop makes longer.
       const next = record.agoMs.findIndex((agoMs) => sentMs - agoMs >= atMs);
       // The node has answered, so it still ran after its latest measurement.
       const index = next < 0 ? record.agoMs.length - 1 : next;

@@ -48,10 +48,7 @@ interface Length {
   readonly mailbox: number;
 }
 
-/**
- * Compares the lengths of mailboxes over a few seconds, because one measurement cannot show whether a mailbox
- * grows.
- */
+/** Compares the lengths of mailboxes over a few seconds, because one measurement cannot show growth. */
 export class MailboxGrowth {
   #lengths = new Map<string, readonly Length[]>();
 
@@ -123,10 +120,7 @@ function shorten(problems: readonly Problem[]): readonly Problem[] {
   ];
 }
 
-/**
- * Leaves out the first and the last words of the titles if they are the same in all of them, as in
- * `shop@a is slow`.
- */
+/** Leaves out the first and the last words that all titles share, as in `shop@a is slow`. */
 function withoutSameWords(titles: readonly string[]): readonly string[] {
   let words = titles.map((title) => title.split(' '));
   for (const [place, rest] of [

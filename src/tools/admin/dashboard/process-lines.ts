@@ -33,8 +33,7 @@ export const linesOf = (processes: readonly ClusterProcess[], isTree: boolean): 
   isTree ? treeLines(processes) : processes.slice(0, MAX_ROWS).map((process) => ({ depth: 0, process }));
 
 /**
- * Returns the lines of a tree for each node. Supervisors come first, then the processes with the longest
- * mailboxes.
+ * Returns the lines of each node's tree: supervisors first, then the processes with the longest mailboxes.
  */
 export function treeLines(processes: readonly ClusterProcess[]): readonly ProcessLine[] {
   const byNode = new Map<string, ClusterProcess[]>();

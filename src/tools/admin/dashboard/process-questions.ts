@@ -88,8 +88,7 @@ async function runningKeys(
 }
 
 /**
- * Without a node, `pid` is the address of an entity's key, such as `room/42`. Its process may run on any
- * node, or on none.
+ * Without a node, `pid` is a key's address, such as `room/42`. Its process may run on any node, or on none.
  */
 async function processView(o: Parts, query: URLSearchParams): Promise<ProcessView> {
   const pid = query.get('pid') ?? '';

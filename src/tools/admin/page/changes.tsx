@@ -10,9 +10,7 @@ export interface Change {
   readonly label: string;
   /** Says what will happen. */
   readonly warning: string;
-  /**
-   * Names what the change applies to, if that can vary while the question is open. The question then goes.
-   */
+  /** What the change applies to, if that can vary while the question is open. The question then goes. */
   readonly subject?: string;
   /** Returns what has happened. */
   readonly run: () => Promise<string>;

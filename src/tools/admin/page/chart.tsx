@@ -23,8 +23,7 @@ export const SIZES: Scale = { text: sizeText, atLeast: 1_024, base: 1_024 };
 export const TRAFFIC: Scale = { ...SIZES, text: (value) => `${sizeText(value)}/s`, lineText: sizeText };
 
 /**
- * The time of what is under the pointer. All charts mark it, so that a person sees what else happened at this
- * moment.
+ * The time under the pointer. All charts mark it, so that a person sees what else happened at this moment.
  */
 let pointedMs: number | undefined;
 const listeners = new Set<(atMs: number | undefined) => void>();
@@ -35,10 +34,7 @@ export function pointAt(atMs: number | undefined): void {
   for (const listener of listeners) listener(atMs);
 }
 
-/**
- * Where the points are further apart, the line has a gap. A simulation has a point for each change, and no
- * gaps.
- */
+/** Points that are further apart have a gap. A simulation has a point for each change, and no gaps. */
 const LONGEST_PAUSE_MS = 20_000;
 
 /**
@@ -88,10 +84,7 @@ interface Props {
   readonly atMs?: number;
 }
 
-/**
- * Draws numbers over time. The numbers must also be on the page as text, because screen readers skip the
- * chart.
- */
+/** Draws numbers over time. They must also be on the page as text, because screen readers skip the chart. */
 export function Chart({ points, scale, state = '', isSmall = false, atMs: markedMs }: Props) {
   const isSimulation = markedMs !== undefined;
   const pointed = usePointed(points, isSimulation);

@@ -19,10 +19,7 @@ const HEADERS = { 'x-beamish-token': takeToken() };
 
 let source: Source | undefined;
 
-/**
- * Makes a recording answer the questions of the page, instead of the server. Must be called before the page
- * is drawn.
- */
+/** Makes a recording answer the page's questions, instead of the server. Call it before the page is drawn. */
 export function answerFrom(recording: Source): void {
   source = recording;
 }
@@ -171,16 +168,10 @@ interface Answer<T> {
 }
 
 const PAUSE_MS = 2_000;
-/**
- * The page waits at least this many times as long as the last answer took, so it asks slow questions less
- * often.
- */
+/** The page waits at least this many times as long as the last answer took, so slow questions are rarer. */
 const PAUSE_FACTOR = 10;
 
-/**
- * Asks again and again while the page is visible. While an answer to a new query is missing, the old one
- * stays.
- */
+/** Asks again and again while the page is visible. The old answer stays until a new query has its own. */
 export function usePolled<T>(path: string, query: Query = {}): Polled<T> {
   const [{ data, from, failure }, setAnswer] = useState<Answer<T>>({});
   const address = addressOf(path, query);
@@ -332,10 +323,7 @@ export function useChecks(question: Question | undefined): Checked {
 
 const SETTLED_MS = 200;
 
-/**
- * Returns the value when it has not changed for a moment, so that the page does not ask the server after each
- * typed letter.
- */
+/** Returns the value once it has stopped changing, so that the page does not ask after each typed letter. */
 export function useSettled(value: string): string {
   const [settled, setSettled] = useState(value);
   useEffect(() => {

@@ -145,10 +145,7 @@ const conditionOf = ({ error, isSlow, condition }: NodeState): string =>
 export const isKnown = ({ processes, condition }: NodeState): boolean =>
   processes !== undefined || condition !== undefined;
 
-/**
- * Says why the node has another colour than the others. In a recorded simulation, the text inside of the node
- * says it.
- */
+/** Says why the node has another colour than the others. In a recording, the text inside the node says it. */
 const troubleOf = ({ error, isSlow, condition }: NodeState, isBehind: boolean): string | undefined => {
   if (condition !== undefined) return undefined;
   return error !== undefined ? 'no answer' : isSlow ? 'slow' : isBehind ? 'mailbox grows' : undefined;
@@ -161,10 +158,7 @@ function insideOf(node: NodeState): string {
   return delay === undefined ? '' : timeText(delay);
 }
 
-/**
- * Returns the nodes with the worst problems, but not two that are so near to each other that their names
- * would overlap.
- */
+/** Returns the nodes with the worst problems, but not two so near to each other that their names overlap. */
 function troubledOf(nodes: readonly (NodeState & { readonly state: string })[]): ReadonlySet<string> {
   const pause = nodes.length / NAMED_NODES;
   const badness = (node: NodeState): number =>
@@ -181,8 +175,7 @@ interface Place {
   readonly x: number;
   readonly y: number;
   /**
-   * The direction from the middle of the graph outwards. The name is on the outer side of the dot, away from
-   * the links.
+   * The direction outwards from the graph's middle. The name is on that side of the dot, away from the links.
    */
   readonly towards: { readonly x: number; readonly y: number };
 }

@@ -1,4 +1,3 @@
-/** Links to the panel of a key or a process. */
 import type { ComponentChildren } from 'preact';
 import { type Fields, field, hrefWith } from './address.ts';
 import { nameText } from './text.ts';

@@ -1,5 +1,3 @@
-/** Lists the keys of an entity, by name or by one of its indexes. */
-
 import { useEffect, useState } from 'preact/hooks';
 import type { IndexPage, IndexQuery, KeyList } from '../dashboard/messages.ts';
 import { field, fieldList, go, useField } from './address.ts';

@@ -4,10 +4,7 @@ import { plainText } from '../../../core/plain-text.ts';
 /** Attributes that the browser shows or reads to people. */
 const SHOWN = ['title', 'aria-label', 'placeholder'] as const;
 
-/**
- * From now on, no text on the page can change how the words beside it look. The data behind the page stays
- * exact.
- */
+/** From now on, no text on the page can change how the words beside it look. The page's data stays exact. */
 export function showPlainTexts(): void {
   const next = options.vnode;
   // Preact calls this for each element, and also for each text. Then `props` is the text.

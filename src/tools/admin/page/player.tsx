@@ -5,10 +5,7 @@ import { momentText, shortName } from './text.ts';
 
 /** Playing a run takes at most this long. In a shorter run, a virtual second takes a second. */
 const PLAY_MS = 30_000;
-/**
- * The network and each node have a lane. If there are more lanes than this, the timeline shows only that of
- * the network.
- */
+/** The network and each node have a lane. With more lanes, the timeline shows only that of the network. */
 const SHOWN_LANES = 13;
 
 export function Player({ run }: { readonly run: Run }) {
@@ -113,10 +110,7 @@ function Lanes({ run }: { readonly run: Run }) {
 const LANE = 10;
 const GAP = 4;
 
-/**
- * One lane for the network and one for each node. Colours show its condition over time, and red marks show
- * bad events.
- */
+/** One lane for the network and for each node. Colours show its condition, and red marks show bad events. */
 function Picture({ lanes, run }: { readonly lanes: readonly Lane[]; readonly run: Run }) {
   const { events, recorded } = run;
   const endMs = recorded.endMs || 1;

@@ -166,10 +166,7 @@ export class Run implements Source {
     return this.#atMs;
   }
 
-  /**
-   * The index of the event that the person has chosen, or of the latest one at the shown moment. -1 if there
-   * is none.
-   */
+  /** The index of the chosen event, or of the latest one at the shown moment. -1 if there is none. */
   get index(): number {
     return this.#index;
   }
@@ -327,10 +324,7 @@ export class Run implements Source {
     return nameList([...this.#nodes().flatMap(({ names }) => names), ...local], search, global === 'true');
   }
 
-  /**
-   * Lists the members of a group as their own nodes know them. Other nodes may not know them yet, or not any
-   * more.
-   */
+  /** Lists a group's members as their own nodes know them. Other nodes may not know them yet, or any more. */
   #groupList(search: string): GroupList {
     const groups = new Map<string, GroupRow>();
     for (const { name, groups: known } of this.#nodes())
@@ -350,10 +344,7 @@ export class Run implements Source {
     return entityList(this.#nodes().map(({ name, entities }) => ({ node: name, answer: entities })));
   }
 
-  /**
-   * Finds the keys by the actors of their processes: for the key `42` of the entity `room`, the actor is
-   * `room/42`.
-   */
+  /** Finds the keys by their processes' actors: for the key `42` of the entity `room`, that is `room/42`. */
   #keyList({ entity = '' }: Query): KeyList {
     const start = `${entity}/`;
     const keys = this.#processes()

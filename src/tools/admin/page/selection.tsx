@@ -1,4 +1,3 @@
-/** Checkboxes in a list of tasks. */
 import { useState } from 'preact/hooks';
 import { addressText } from '../../../durable/entity/operations/task-text.ts';
 import type { Work } from '../dashboard/messages.ts';

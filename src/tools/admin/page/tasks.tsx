@@ -1,5 +1,3 @@
-/** The view with the tasks of all entities. */
-
 import {
   addressText,
   childText,

@@ -8,7 +8,6 @@ interface Props {
   readonly laterMs: number;
 }
 
-/** A filter of a list by time. */
 export function TimeField({ name, title, laterMs }: Props) {
   const set = (text: string): void =>
     go({ [name]: text && String(Date.parse(text) + laterMs), page: '' }, 'type');

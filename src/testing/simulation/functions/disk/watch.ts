@@ -1,7 +1,4 @@
-/**
- * `fs.watch` and `fs.watchFile`. They report the changes that the programs of the machine make with
- * `node:fs`.
- */
+/** `fs.watch` and `fs.watchFile`. They report the changes that the machine's programs make with `node:fs`. */
 import { EventEmitter, on } from 'node:events';
 import fs, { type Stats } from 'node:fs';
 import fsPromises from 'node:fs/promises';

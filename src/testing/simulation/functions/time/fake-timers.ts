@@ -75,9 +75,7 @@ function uncover(): void {
   installed = undefined;
 }
 
-/**
- * Leads simulated code from the fakes that we do not replace to the real objects, which know the simulation.
- */
+/** Leads simulated code from unreplaced fakes to the real objects, which know the simulation. */
 function bypassFakes(): Restores {
   const bypass = (object: object, name: string, to: object): Restores =>
     Reflect.get(object, name) === Reflect.get(to, name)

@@ -6,10 +6,7 @@ interface Job {
   deliver: (() => void) | undefined;
 }
 
-/**
- * If work in other threads takes longer than this, in real time, the test should say so instead of waiting in
- * silence.
- */
+/** If work in other threads takes longer than this in real time, the test says so instead of just waiting. */
 const LIMIT_MS = 60_000;
 
 /** Kept here, because the global functions are replaced. */
