@@ -3,12 +3,9 @@ import { pathToFileURL } from 'node:url';
 /** The address of this module. In a program that was bundled as CommonJS, `import.meta.url` is undefined. */
 export const OWN_MODULE: string = import.meta.url ?? pathToFileURL(__filename).href;
 
-/**
- * The folder with this package's code: `src/`, or `dist/`, where this module is built into `dist/shared/`.
- */
+/** This package's folder of code: `src/`, or `dist/`, where this module is built into `dist/shared/`. */
 export const OWN_FOLDER: string = new URL('../', OWN_MODULE).href;
 
-/** The folder with `package.json`. */
 export const PACKAGE_FOLDER = new URL('../', OWN_FOLDER);
 
 /** The port mapper as a program of its own. A bundled program does not contain it. */

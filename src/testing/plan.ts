@@ -1,6 +1,4 @@
-/**
- * Plans of faults for a cluster, as plain data: makes random ones, checks them, and shrinks a failing one.
- */
+/** Plans of faults for a cluster, as plain data: makes random ones, checks them, shrinks a failing one. */
 import { checkBoolean, checkMs, checkOptions, wrongOption } from '../core/checks.ts';
 import type { LinkSettings } from './simulation/links.ts';
 import type { SeededRandom } from './simulation/seeded-random.ts';

@@ -160,8 +160,7 @@ export class Calls {
     if (call.isAborted) return close();
     call.signal.addEventListener('abort', close);
     for (;;) {
-      // Reading comes before the wait for credit, because only then does a Node.js stream have a listener for
-      // its errors.
+      // Read before the wait for credit: only then does a Node.js stream have a listener for its errors.
       const next = await parts.next();
       if (next.done === true) return;
       await call.accepted();

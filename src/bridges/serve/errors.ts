@@ -13,9 +13,7 @@ const MAX_CAUSES = 5;
 
 type ErrorTerm = Tuple<readonly [name: string, message: string, stack: string[]]>;
 
-/**
- * Returns `{Name, Message, Stack}` for any thrown value. `Stack` has one text for each line. Never throws.
- */
+/** Returns `{Name, Message, Stack}` for any thrown value. `Stack` has a text for each line. Never throws. */
 export function describeError(thrown: unknown): ErrorTerm {
   try {
     return describe(thrown);
@@ -48,10 +46,7 @@ function linesOf(cause: unknown, depth: number): string[] {
   return [`caused by ${nameOf(cause)}: ${reasonOf(cause)}`, ...stackOf(cause), ...more];
 }
 
-/**
- * Returns where a file has a syntax error, as `file:///shop/priv/js/hello.mjs:3`, if the text of an error
- * says it.
- */
+/** Returns the place of a syntax error, as `file:///shop/priv/js/hello.mjs:3`, if the error's text has it. */
 export function placeOf(stack: string | undefined): string | undefined {
   return PLACE.exec(stack ?? '')?.[0];
 }

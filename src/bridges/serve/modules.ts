@@ -1,7 +1,4 @@
-/**
- * Finds the functions of the user's modules. The name of a function is its file, a zero byte, and the path to
- * it in the module.
- */
+/** Finds the user's functions. A function's name is its file, a zero byte, and its path in the module. */
 import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
@@ -23,10 +20,7 @@ const REPORT_MS = 100;
 /** Node.js reads a source map at the first error. A large one would block the program for seconds. */
 const MAX_SOURCE_MAP_BYTES = 16_000_000;
 
-/**
- * Each ES module with functions for Elixir contains this statement. In other files, a text of several lines
- * may contain it.
- */
+/** Each ES module with functions for Elixir has this statement. Other files may have it in a long text. */
 const EXPORT =
   /(?:^|[;})]|\*\/)[^\S\n]*export(?:\s*[{*]|\s+(?:default|async|function|class|const|let|var)\b)/m;
 

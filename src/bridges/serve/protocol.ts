@@ -38,14 +38,12 @@ export const To = {
   /** `{Level, Text}`: output for the log. */
   LOG: 4,
   /**
-   * `{Id, Module, Function, Args, Caller}`: a call from JavaScript to Elixir. `Caller` is that of the running
-   * call, or nil.
+   * `{Id, Module, Function, Args, Caller}`: JavaScript calls Elixir. `Caller` is the running call's, or nil.
    */
   REQUEST: 5,
   PONG: 6,
   /**
-   * A call still runs, although it was aborted a second ago. Elixir gets no answer to it, and no longer
-   * counts it as running.
+   * A call still runs a second after its abort. Elixir gets no answer, and no longer counts it as running.
    */
   ABANDONED: 7,
   /** `File`: a module was loaded a moment ago. Elixir then lets other processes load it. */

@@ -34,8 +34,7 @@ export class Requests {
     });
     if (ok) return fromTerm(value);
     const [name, message, stack] = (value as Tuple<readonly [string, string, string[]]>).elements;
-    // The error is made here, so that its stack names the JavaScript function that waits. The lines of Elixir
-    // come first.
+    // The error is made here, so that its stack names the waiting function. Elixir's lines come first.
     const error = Object.assign(new Error(message), { name });
     const own = error.stack?.slice(error.stack.indexOf('\n    at ')) ?? '';
     error.stack = `${name}: ${message}${stack.map((line) => `\n    at ${line}`).join('')}${own}`;

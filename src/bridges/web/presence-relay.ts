@@ -1,7 +1,4 @@
-/**
- * The relay of a list of users. It gets the changes, and keeps the list. A member gets what has changed since
- * its last message.
- */
+/** The relay of a list of users. It keeps the list. A member gets what has changed since its last message. */
 
 import type { FeedProgress } from '../../core/inbox.ts';
 import type { TimerHandle } from '../../core/platform/clock.ts';

@@ -22,9 +22,7 @@ export function methodsOf(handlers: object): ReadonlyMap<string, unknown> {
   return methods;
 }
 
-/**
- * Returns a method of an instance's class. Callers cannot reach `constructor` and the methods of `Object`.
- */
+/** Returns an instance's inherited method. Callers cannot reach `constructor` and `Object`'s methods. */
 export function inheritedMethod(handlers: Readonly<Record<string, unknown>>, method: string): unknown {
   if (method === 'constructor') return undefined;
   return holdersOf(handlers).some((holder) => Object.hasOwn(holder, method)) ? handlers[method] : undefined;

@@ -138,7 +138,6 @@ function fitHistory(
   return history;
 }
 
-/** One `invoke` of a state. */
 interface Invoke {
   readonly state: AnyStateNode;
   readonly index: number;

@@ -70,7 +70,8 @@ export function replaceInside<T extends object>(
 }
 
 /**
- * Returns a changed copy of an array, set, map or plain object. Otherwise, or if `change` does, undefined.
+ * Returns a changed copy of an array, set, map or plain object. Returns undefined for any other value, and if
+ * `change` does.
  */
 function rebuilt(
   value: object,
@@ -90,7 +91,6 @@ function rebuilt(
   return values && Object.fromEntries(Object.keys(value).map((key, i) => [key, values[i]]));
 }
 
-/** Whether a value is a reference to an XState actor, or an `actorRef()`. */
 export function isActorRef(value: object): value is { toJSON(): unknown } {
   const ref = value as { sessionId?: unknown; getSnapshot?: unknown; toJSON?: unknown };
   return (

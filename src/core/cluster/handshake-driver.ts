@@ -14,9 +14,7 @@ export interface HandshakeQuestions {
   decide(peerName: string): 'ok' | 'ok_simultaneous' | 'nok' | 'not_allowed' | 'alive';
   /** Chooses the name of a node that asks this node for one. Returns undefined to refuse that node. */
   giveName(host: string): { readonly name: string; readonly creation: number } | undefined;
-  /**
-   * Calls `decide`, at once or later: whether our new connection replaces the one that the peer still has.
-   */
+  /** Calls `decide`, at once or later: whether our new connection replaces the one the peer still has. */
   stillWanted(decide: (isWanted: boolean) => void): void;
   /** Whether this node wants no repair of its connection to the peer (`goodbye.ts`). */
   isDismissed?(peerName: string): boolean;

@@ -235,8 +235,7 @@ export class Outbound implements SignalSink {
   unlink(id: bigint, from: Pid, to: Pid): void {
     this.#ifKnown(to.node, ({ encoder, writer, peer }) => {
       encoder.unlinkId(writer, id, from, to);
-      // Older peers get UNLINK and do not acknowledge it. The link must end now, so that it can be made
-      // again.
+      // Older peers get UNLINK and do not acknowledge it. The link must end now, so that it can be made anew.
       if (!hasFlag(peer.flags, DistFlag.UNLINK_ID)) this.#options.unlinked(id, to, from);
     });
   }
@@ -348,8 +347,7 @@ export class Outbound implements SignalSink {
 
   write(connection: Connection, write: (connection: Connection) => void): void {
     if (this.#isWriting) {
-      // If the connection is lost before the current frame is complete, this signal is lost too, as if it had
-      // been sent.
+      // If the connection is lost before the current frame is complete, this signal is lost too, as if sent.
       this.#waiting.push(() => this.#ifUp(connection.peerName, write));
       return;
     }

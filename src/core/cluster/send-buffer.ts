@@ -30,9 +30,7 @@ const EARLY_FRAMES = 32;
  */
 const SPACE_BYTES = 64 * 1024;
 const FIRST_BYTES = 64 * 1024;
-/**
- * If a very long frame has made the writer's buffer larger than this, it goes back to the pool afterwards.
- */
+/** If a very long frame has grown the writer's buffer beyond this, it goes back to the pool afterwards. */
 const LONG_BYTES = 1024 * 1024;
 /**
  * How many bytes of fragments (parts of long messages) the stream gets in one turn of the event loop: half a

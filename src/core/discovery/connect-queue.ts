@@ -220,8 +220,7 @@ export class ConnectQueue {
     this.#endedAtMs = nowMs;
     const entry = this.#settle(name, 'up');
     entry.stableAtMs = nowMs + STABLE_MS;
-    // A strategy may have found the name again during this attempt. That must not cause a reconnect when this
-    // connection is lost.
+    // A strategy may have found the name again in this attempt. That must not cause a later reconnect.
     entry.found = 0;
     entry.error = undefined;
   }
@@ -369,8 +368,7 @@ export class ConnectQueue {
     const mostMs = isAway
       ? backoffMs(entry.failures, FIRST_BACKOFF_MS, AWAY_BACKOFF_MS)
       : backoffMs(++entry.refusals, FIRST_BACKOFF_MS, LONGEST_BACKOFF_MS);
-    // Half of the pause is random. Otherwise nodes that have failed to connect at the same time would also
-    // retry at the same time.
+    // Half of the pause is random. Otherwise nodes that have failed together would also retry together.
     const pauseMs = this.#between(Math.ceil(mostMs / 2), mostMs);
     // An attempt that has waited for a timeout was a pause already.
     entry.retryAtMs = Math.max(nowMs, (isAway ? entry.triedAtMs : nowMs) + pauseMs);

@@ -96,9 +96,7 @@ const KNOWN = [
   'heartbeatPause',
 ] as const;
 
-/**
- * Checks all that does not depend on the network interfaces, which `planGossip` checks. @throws OptionsError
- */
+/** Checks what does not depend on the network interfaces. `planGossip` does the rest. @throws OptionsError */
 export function checkGossipOptions(options: GossipOptions): void {
   const { port, ifAddr, multicastIf, multicastTtl, broadcastOnly, heartbeatPause } = checkOptions(
     'gossip',

@@ -1,7 +1,4 @@
-/**
- * Computes from the options of `gossip()` and the network interfaces of the machine which sockets to open,
- * and which groups to join.
- */
+/** Computes from the options of `gossip()` and the machine's interfaces which sockets and groups to use. */
 import { wrongOption } from '../checks.ts';
 import type { OptionsError } from '../errors.ts';
 import {
@@ -27,9 +24,7 @@ export interface GossipPlan {
 export interface SocketPlan {
   readonly family: Family;
   readonly host: string;
-  /**
-   * The interface for multicast: an IPv4 address or `::%eth0`, as in Node.js. Undefined: the system chooses.
-   */
+  /** The multicast interface: an IPv4 address or `::%eth0`, as in Node.js. Undefined: the system chooses. */
   readonly interfaceAddress: string | undefined;
   /** Groups to join and to send to, or broadcast addresses. */
   readonly targets: readonly string[];

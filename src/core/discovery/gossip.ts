@@ -74,9 +74,7 @@ export function gossip(options: GossipOptions = {}): Strategy {
   return strategy;
 }
 
-/**
- * The options are no properties of the strategies: they contain secrets, and programs may print strategies.
- */
+/** The options contain secrets, and programs may print their strategies, so the options are kept here. */
 const OPTIONS = new WeakMap<object, GossipOptions>();
 
 /** Returns undefined for other strategies. The checks of the dashboard use the options. */

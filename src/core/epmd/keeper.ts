@@ -45,9 +45,7 @@ import { type EmbeddedEpmd, isLoopback, isThisMachine, ownAddresses, startEmbedd
  */
 export type EpmdMode = 'auto' | 'external' | 'embedded' | 'off';
 
-/**
- * `owner`: this node runs the port mapper. `guest`: it is registered with another. `none`: not registered.
- */
+/** `owner`: this node runs the port mapper. `guest`: it registers with another. `none`: not registered. */
 type EpmdRole = 'none' | 'guest' | 'owner';
 
 /** The pause between attempts is random, so that the nodes of a machine do not all try at the same moment. */
@@ -318,9 +316,7 @@ export class EpmdKeeper {
     return refusedAt(error, host).some((address) => isThisMachine(address, this.#options.host));
   }
 
-  /**
-   * Retries a request while this machine has no port mapper, for `LOOKUP_RETRY_MS` after the first failure.
-   */
+  /** Retries a request while no port mapper runs here, for `LOOKUP_RETRY_MS` after the first failure. */
   async #retryHere<T>(
     host: string | undefined,
     options: WaitOptions,

@@ -1,7 +1,6 @@
 /**
  * Runs exported functions for callers on other nodes, and converts their results to the forms of `erpc` and
- * `rpc`, Erlang's modules for remote calls. `spawn-request.ts` receives the calls of `erpc`, and `rex.ts`
- * those of `rpc`. `rpc.ts` makes calls to other nodes.
+ * `rpc`. `spawn-request.ts` receives the calls of `erpc`, and `rex.ts` those of `rpc`.
  */
 import { ExitError } from '../errors.ts';
 import { describeReason, type ProcessSystem, reasonOf, type Self, UNDEF } from '../process/index.ts';

@@ -5,7 +5,7 @@ import type { ExportedModules } from './exports.ts';
 // biome-ignore lint/suspicious/noExplicitAny: the caller can send any terms; each function checks its own
 type OtpFunction = (this: Self, ...args: any[]) => unknown;
 
-/** Makes a stand-in for a module of Erlang. As there, a wrong number of arguments fails with `undef`. */
+/** Makes a replacement for a module of Erlang. As there, a wrong number of arguments fails with `undef`. */
 export function otpModule(
   functions: Readonly<Record<string, readonly [arities: readonly number[], OtpFunction]>>,
 ): ExportedModules[string] {

@@ -107,10 +107,7 @@ function setupRex(self: ActorSelf, exports: ExportedFunctions, processes: Proces
   };
 }
 
-/**
- * Receives what a call prints, and sends it to a caller in C as `{rex_stdout, Binary}`. At last it sends the
- * result of the call.
- */
+/** Sends what a call prints to a caller in C as `{rex_stdout, Binary}`, and at last the call's result. */
 async function stdoutToCaller(self: Self, caller: Pid): Promise<void> {
   for await (const message of self) {
     if (!(message instanceof Tuple)) continue;

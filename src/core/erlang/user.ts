@@ -167,9 +167,7 @@ export function answerIoRequest(request: unknown, write: (text: string) => void)
   }
 }
 
-/**
- * Whether `setopts` sets only values that are set already, as when a program sets the encoding to Unicode.
- */
+/** Whether `setopts` sets only values that are in effect, as when a program sets the encoding to Unicode. */
 function changesNothing(options: unknown): boolean {
   const known = [
     tuple(atom('encoding'), UNICODE),
@@ -208,10 +206,7 @@ function putChars(parts: readonly unknown[], write: (text: string) => void): unk
   }
 }
 
-/**
- * A process may send the name and arguments of a function of `io_lib` instead of a text. Returns the text
- * that this function makes.
- */
+/** Returns the text that a function of `io_lib` makes, which a process may name instead of sending text. */
 function applied(module: unknown, fn: unknown, args: unknown): string {
   const name = module === atom('io_lib') && fn instanceof Atom && Array.isArray(args) ? fn.name : '';
   const [first, second] = name === '' ? [] : (args as readonly unknown[]);

@@ -2,7 +2,7 @@
 import { messageOf } from '../errors.ts';
 import { backoffMs } from '../platform/wait.ts';
 
-/** The pause after the second failure in a row. It doubles with each further one. The first has none. */
+/** The pause after the second failure in a row. Each further one doubles it. The first restart has none. */
 const RESTART_MS = 200;
 /** The longest pause. A worker that has run longer than this without a failure counts as stable. */
 const STABLE_MS = 30_000;

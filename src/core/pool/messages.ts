@@ -56,7 +56,6 @@ export type ToWorker =
       /** The process that writes the output. */
       readonly user: Packed;
       readonly args: Packed;
-      /** See `tickets.ts`. */
       readonly tickets: Uint8Array | undefined;
     }
   /** More numbers for processes. */
@@ -112,7 +111,6 @@ export type ToWorker =
   | { readonly kind: 'done'; readonly id: number; readonly result?: Packed; readonly error?: Packed };
 
 export type FromWorker =
-  /** The module is loaded. */
   | { readonly kind: 'loaded'; readonly name: string; readonly isJson: boolean }
   /** The module cannot be loaded. */
   | { readonly kind: 'failed'; readonly error: { readonly message: string } }
@@ -226,10 +224,7 @@ export function packAnyway(value: unknown): Packed {
   }
 }
 
-/**
- * Calls `send`. @throws EncodeError instead of the error of `postMessage`, if a value cannot be copied, such
- * as a function
- */
+/** Calls `send`. @throws EncodeError if `postMessage` cannot copy a value, such as a function */
 export function sendable<T>(send: () => T): T {
   try {
     return send();

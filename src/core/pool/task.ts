@@ -42,7 +42,6 @@ export class Task implements Answered {
   ticket: number | undefined = undefined;
   /** Whether it is a task of `map()`, to which the limits of the queue do not apply. */
   isMapped = false;
-  /** When the task came into the queue. */
   queuedMs = 0;
   settled = false;
   #resolve!: (value: unknown) => void;
@@ -167,8 +166,7 @@ export class Task implements Answered {
     if (this.settled) return;
     this.#settle();
     this.#counts.failed += 1;
-    // Maybe the program does not wait for its tasks any more when it stops the pool. That must not cause an
-    // unhandled rejection.
+    // A program that stops the pool may no longer await its tasks. That must cause no unhandled rejection.
     if (error instanceof ExitError && error.reason === SHUTDOWN) this.promise.catch(() => {});
     // An error of ours is new, so its stack can show the code that waits. A signal's reason is the program's.
     if (error instanceof BeamishError) this.#resolve(rejection(error));

@@ -15,7 +15,8 @@ export interface State {
   /** The tasks that have had their turn, and get a deferred reply. */
   readonly deferred: Set<Task>;
   /**
-   * The stopped tasks, with the ms in which they or their streams must end. Meanwhile the worker gets none.
+   * The stopped tasks, with the milliseconds in which they or their streams must end. Meanwhile the worker
+   * gets no task.
    */
   readonly stopped: Map<Task, number>;
   /** When the actor became ready. `Infinity` while it is not ready. */

@@ -33,7 +33,6 @@ import { addressToTerm } from './messages.ts';
 
 /** The node that has started the worker. It acts for the processes of the worker: see `operations.ts`. */
 export interface Parent {
-  /** Returns the number of the next process that the worker starts. */
   nextNumber(): number;
   spawned(process: Process, name: string | undefined): void;
   ended(process: Process): void;

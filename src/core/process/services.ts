@@ -98,9 +98,7 @@ export interface RemoteName {
 export interface AddressRouter {
   /** Returns undefined if the process does not run on this node. */
   find(to: RoutedAddress): Process | undefined;
-  /**
-   * As `find`, but undefined while earlier messages to the address wait, which a new one must not overtake.
-   */
+  /** As `find`, but undefined while the address has earlier messages, which a new one must not overtake. */
   receiver(to: RoutedAddress): Process | undefined;
   /** Tells whose code is running. The search for deadlocks needs that, and so do steps. */
   origin(): CallOrigin | undefined;
@@ -121,13 +119,11 @@ export interface AddressRouter {
   unreachable(node: string, calls: readonly PendingCall[]): void;
   /** Says in a sentence why a call waits for a process. */
   whyWaiting(to: RoutedAddress): string;
-  /** Whether messages to the address wait on this node. */
   isHolding(to: RoutedAddress): boolean;
   /** Whether messages wait here for their turn to start a process, or for held-back sends from SQL. */
   readonly awaitsStarts: boolean;
   /** Whether each connected host holds a receipt for as long as its sender may repeat the message. */
   readonly holdsReceipts: boolean;
-  /** Whether no node is known to host the address. */
   lacksHost(to: RoutedAddress): boolean;
   /** What to add to the error of a call whose target has no such method. */
   readonly noMethodAdvice: string;
@@ -147,7 +143,8 @@ export interface GlobalResolver {
   /** Why a name that `whereis` does not find may exist all the same. Undefined once the node has joined. */
   readonly whyStarting: string | undefined;
   /**
-   * Calls `listener` once, when the name appears or `whyStarting` becomes undefined. Returns its canceller.
+   * Calls `listener` once, when the name appears or `whyStarting` becomes undefined. Returns the function
+   * that ends the wait.
    */
   whenKnown(name: GlobalName, listener: () => void): () => void;
   /** Whether names no longer wait for a silent node, although its connection may last. */

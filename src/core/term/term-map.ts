@@ -23,9 +23,7 @@ interface Entry<V> {
  * @throws TypeError from each method if the key is not a term
  */
 export class TermMap<V> {
-  /**
-   * Keys that JavaScript compares as Erlang does, as most names are. They need no `Entry`, to save memory.
-   */
+  /** Keys that JavaScript compares as Erlang does, as most names are. They save the memory of an `Entry`. */
   readonly #simple = new Map<unknown, V>();
   readonly #others = new Map<string, Entry<V>>();
 

@@ -19,7 +19,6 @@ export interface StepRequest {
   readonly points: readonly RequestPoint[];
 }
 
-/** One run of a task. */
 interface TaskRun {
   readonly attempts: SeenAttempt[];
   /** The first attempts of the steps that have not ended. */

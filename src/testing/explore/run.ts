@@ -1,6 +1,4 @@
-/**
- * One run of `explore`: a world, its client, random faults or the fault of one point, and the final check.
- */
+/** One run of `explore`: a world, its client, random faults or one point's fault, and the final check. */
 
 import { messageOf } from '../../core/errors.ts';
 import { isOfThrow } from '../../core/process/index.ts';

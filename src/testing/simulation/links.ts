@@ -65,7 +65,6 @@ const Z99 = 2.326_347_874;
 /** Maximum number of datagrams that wait while one direction is held. Further datagrams are lost. */
 const MAX_HELD = 10_000;
 
-/** Returns the settings of links that follow from the options of a cluster. */
 export function linkSettingsOf(options: object): LinkSettings {
   const given = Object.entries(options).filter(([name]) => LINK_OPTIONS.includes(name));
   return { ...LINK_DEFAULTS, ...Object.fromEntries(given) };

@@ -93,9 +93,7 @@ export class Recorder {
     if (fired >= this.#processesAt) this.#readProcesses();
   }
 
-  /**
-   * Records the present state, and then no more, so that a test's end does not look like that of all nodes.
-   */
+  /** Records the present state, then stops, so that a test's end does not look like the end of all nodes. */
   end(): void {
     if (this.#end !== undefined) return;
     this.#readAll();

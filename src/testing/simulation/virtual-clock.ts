@@ -324,7 +324,7 @@ export class VirtualClock implements Clock {
     }
   }
 
-  /** Moves time to the next timer and returns its callback, or to a wait that ends earlier, and ends that. */
+  /** Moves time to the next timer and returns its callback. If a wait ends earlier, only ends that wait. */
   #dueTimer(): (() => void) | undefined {
     let limitMs = Number.POSITIVE_INFINITY;
     for (const { untilMs } of this.#waiters) if (untilMs < limitMs) limitMs = untilMs;

@@ -94,10 +94,7 @@ export async function serve(
   };
 }
 
-/**
- * Returns undefined if the body is longer than `maxBytes`, if the request does not give its length, or if the
- * client has gone.
- */
+/** Returns undefined if the body exceeds `maxBytes` or has no given length, or if the client has gone. */
 export async function bodyOf(request: IncomingMessage, maxBytes: number): Promise<string | undefined> {
   // Node.js reads no more bytes than this header says.
   if (!(Number(request.headers['content-length']) <= maxBytes)) return undefined;

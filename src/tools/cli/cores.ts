@@ -72,7 +72,7 @@ export async function startOnCores(command: Command, input: Input, io: Io): Prom
       });
       let node: string | undefined;
       const stop = (): void => {
-        // systemd sends SIGTERM to a service's every process, and a second signal would end the node at once.
+        // systemd sends SIGTERM to all processes of a service, and a second signal ends the node at once.
         if (node !== undefined && child.connected) child.disconnect();
         else child.kill('SIGTERM');
       };
@@ -116,8 +116,7 @@ export async function startOnCores(command: Command, input: Input, io: Io): Prom
     names = [first, ...Array.from({ length: count - 1 }, (_, i) => `${alive}-${i + 2}@${host}`)];
     for (const name of names.slice(1)) others.push(run(() => flagsOfNode(name)));
   };
-  // The others start when the first node is up. Its name tells their host, and it has started the port mapper
-  // for them.
+  // The others start when the first node is up. Its name tells their host, and it starts the port mapper.
   await run(() => flagsOfNode(names[0] ?? given), startOthers);
   await Promise.all(others);
   release();

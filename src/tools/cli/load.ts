@@ -16,9 +16,7 @@ export interface LoadedModule {
   readonly setup: ((node: Node) => unknown) | undefined;
 }
 
-/**
- * @throws UsageError if the file is missing or needs a transpiler, or if a node can use none of the exports
- */
+/** @throws UsageError if the file is missing or needs a transpiler, or if a node can use no export */
 export async function loadModule(file: string): Promise<LoadedModule> {
   const exports = await importFile(file);
   const actors = [...new Set(Object.values(exports).filter(isActor))];

@@ -77,9 +77,7 @@ export function processLines(
 }
 
 export interface TopState {
-  /**
-   * Whether the process list includes those of the nodes themselves. The table of nodes always counts them.
-   */
+  /** Whether the process list includes those of the nodes themselves. The node table always counts them. */
   readonly all: boolean;
   readonly snapshot: Snapshot | undefined;
   readonly sort: Sort;

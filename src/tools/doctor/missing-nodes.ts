@@ -108,10 +108,7 @@ export class MissingNodes {
     await Promise.all([...this.#running]);
   }
 
-  /**
-   * Finds the nodes that are missing now, each with the reason. Returns after a moment, even if some checks
-   * are not over.
-   */
+  /** Finds the missing nodes, each with the reason. Returns after a moment, even if some checks still run. */
   async find(cluster: readonly ClusterNode[]): Promise<readonly AbsentNode[]> {
     const { clock } = this.#env;
     const found = this.#absent.found(cluster);

@@ -229,8 +229,7 @@ export const QUESTIONS = {
   // Erlang keeps no numbers of the past.
   record: 'undefined',
   methods: 'undefined',
-  // Erlang keeps no log lines either. So the process `beamish_log` does, which the question `keepLog` has
-  // started.
+  // Erlang keeps no log lines either. So `beamish_log` does, which the question `keepLog` has started.
   log: `
     [After] = Args,
     case whereis(beamish_log) of
@@ -351,8 +350,7 @@ export const QUESTIONS = {
       || N <- global:registered_names(), P <- [global:whereis_name(N)], is_pid(P)] ++
     [maps:merge(Place(P), #{<<"name">> => Text(N), <<"scope">> => <<"local">>})
       || N <- registered(), P <- [whereis(N)], is_pid(P), All orelse not IsOwn(P)]`,
-  // Each scope (a separate set of groups) has a process of Erlang's module `pg`, or since OTP 29 of
-  // `data_publisher`.
+  // Each scope has a process of Erlang's module `pg`, or since OTP 29 of `data_publisher`.
   groups: `${COMMON}
     Scopes = [N || N <- registered(), P <- [whereis(N)], is_pid(P), lists:member(proc_lib:translate_initial_call(P), [{pg, init, 1}, {data_publisher, init, 1}])],
     [#{<<"scope">> => Text(S), <<"group">> => Text(G), <<"members">> => [Place(P) || P <- pg:get_members(S, G)]}

@@ -61,9 +61,7 @@ export interface ProcessDetails extends ProcessRow {
    * `timer:sleep/1`. Undefined if it waits for a message.
    */
   readonly handling?: string | undefined;
-  /**
-   * The oldest messages of the mailbox. On Beamish nodes, these texts and the state are in JavaScript syntax.
-   */
+  /** The mailbox's oldest messages. On Beamish nodes, these texts and the state are in JavaScript syntax. */
   readonly messages: readonly string[];
   /** The answer of Erlang's `sys:get_state`. Undefined if the process has no such state. */
   readonly state: string | undefined;
@@ -101,7 +99,6 @@ export interface Summary {
   readonly memory: number;
   /** Only on Erlang nodes: how many processes could run now, but wait for a free scheduler. */
   readonly runQueue?: number;
-  /** How long the node has run. */
   readonly uptimeMs?: number;
   /** What the node runs: `Beamish 0.4.0` and `Node.js 26.15.1`, or `Elixir 1.18.4` and `OTP 28`. */
   readonly software?: readonly string[];
@@ -149,9 +146,7 @@ export interface LinkRow {
 }
 
 export interface Links {
-  /**
-   * The longest delay of a timer while measuring. Undefined on Erlang nodes, where no process delays others.
-   */
+  /** The longest delay of a timer while measuring. Undefined on Erlang nodes, where no process blocks. */
   readonly delayMs: number | undefined;
   readonly links: readonly LinkRow[];
 }

@@ -26,7 +26,6 @@ export function moduleName(specifier: Node): string {
   return /^([./#~$]|@\/)/.test(path) ? PROJECT : path.replace(/^(node|npm):/, '');
 }
 
-/** Returns the name of what a specifier of an `import` declaration imports. */
 export function importName(specifier: Node): string {
   const declaration = parentOf(specifier);
   if (declaration?.type !== 'ImportDeclaration') return UNKNOWN;

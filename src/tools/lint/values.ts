@@ -96,7 +96,6 @@ export class Values {
     return !this.property(options, key).every(isOff);
   }
 
-  /** Gives values to the variables of a pattern. */
   bind(pattern: Node | null | undefined, values: readonly Value[]): void {
     if (pattern?.type === 'Identifier') this.#add(this.#values, this.#source.variable(pattern), values);
     else if (pattern?.type === 'AssignmentPattern')

@@ -246,9 +246,7 @@ function shortName(process: Process): string {
   return `:${String(module)}.${String(fn)}/${String(arity)}`;
 }
 
-/**
- * Whether a text contains `search`, which is in lower case. With `nil`, LiveDashboard asks for everything.
- */
+/** Whether a text contains `search`, which is lower case. With `nil`, LiveDashboard asks for everything. */
 function contains(texts: readonly string[], search: unknown): boolean {
   if (search === null) return true;
   const wanted = text(search);

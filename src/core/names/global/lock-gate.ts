@@ -14,7 +14,6 @@ interface LockGateOptions {
   readonly isReady: (member: string) => boolean;
   /** After this wait, the members that are not ready count as lost. */
   readonly limitMs: number;
-  /** Whether the lock is still wanted. */
   readonly isWanted: () => boolean;
   /** Called when the wait is over. */
   readonly resume: () => void;

@@ -66,8 +66,7 @@ export class Members {
     for (const [node, vsn] of members) {
       if (node === this.self || this.known.has(node) || this.watched.isCutOff(node)) continue;
       this.known.set(node, vsn);
-      // The connection that we wanted to close may still be open. From now on its end is a loss, which must
-      // be reported.
+      // The connection that we wanted to close may still be open. Its end is now a loss, to be reported.
       this.removing.delete(node);
       added.push(node);
     }

@@ -66,9 +66,7 @@ export class Registrar {
   readonly #gate: LockGate;
   readonly #o: RegistrarOptions;
   readonly #lock: Lock;
-  /**
-   * The nodes on which the lock is set. A node that is lost meanwhile gets no changes, even if it is back.
-   */
+  /** The nodes on which the lock is set. A node lost meanwhile gets no changes, even if it is back. */
   #locked = new Set<string>();
   #waiting: Waiting[] = [];
   readonly #postponed = new Set<Waiting>();
@@ -110,8 +108,7 @@ export class Registrar {
 
   /** @param request - the number of the `settle` action that will report the outcome */
   change(request: number, change: Change): void {
-    // If the name is taken in this node's table, it is taken everywhere, and the request is refused without a
-    // lock.
+    // A name that is taken in this node's table is taken everywhere, so it is refused without a lock.
     const holder = change.kind === 'register' ? this.#holderOf(change.name) : undefined;
     if (holder !== undefined) this.#settle(request, { done: false, holder });
     else {

@@ -64,9 +64,7 @@ export function dial(
   return giveUp;
 }
 
-/**
- * Turns `::ffff:10.0.0.1`, which is how a listener on all interfaces sees an IPv4 caller, into `10.0.0.1`.
- */
+/** Turns `::ffff:10.0.0.1`, as a listener on all interfaces sees an IPv4 caller, into `10.0.0.1`. */
 export function plainAddress(address: string | undefined): string {
   if (address === undefined) return '';
   return address.startsWith('::ffff:') && address.includes('.') ? address.slice(7) : address;

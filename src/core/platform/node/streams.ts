@@ -207,9 +207,7 @@ export class TcpStream implements Stream {
   #busyWait: BusyWait | undefined;
   readonly #usesOnread: boolean;
 
-  /**
-   * @param usesOnread - whether the socket's option `onread` calls `readShared` instead of emitting `data`
-   */
+  /** @param usesOnread - whether the option `onread` calls `readShared` instead of emitting `data` */
   constructor(
     socket: Socket,
     { secured, usesOnread = false }: { secured?: Secured; usesOnread?: boolean } = {},

@@ -23,8 +23,7 @@ export async function tracing(load?: () => unknown): Promise<Tracing | undefined
 class OpenTelemetryTracing implements Tracing {
   readonly #api: typeof OpenTelemetry;
   readonly #tracer: OpenTelemetry.Tracer;
-  // Each call and each turn of the scheduler uses these two objects. To read them from the module each time
-  // would be slower.
+  // Each call and each turn of the scheduler uses these two. Reading them from the module is slower.
   readonly #context: OpenTelemetry.ContextAPI;
   readonly #root: Context;
 

@@ -89,9 +89,7 @@ export class TermCursor {
     return count;
   }
 
-  /**
-   * Reads a long integer: a sign byte, then `count` bytes, lowest first. Returns a number if that is exact.
-   */
+  /** Reads a long integer: a sign byte, then `count` bytes, lowest first. Returns a number if exact. */
   protected long(count: number): number | bigint {
     if (count > MAX_BIG_BYTES)
       this.fail(`an integer of ${count} bytes is too long: the limit is ${MAX_BIG_BYTES} bytes`);
@@ -106,8 +104,7 @@ export class TermCursor {
       for (let i = stop - 1; i >= start; i--) value = value * 256 + b[i]!;
       return negative && value !== 0 ? -value : value;
     }
-    // V8 converts hexadecimal digits to a bigint in linear time. To shift and add the bytes would take
-    // quadratic time.
+    // V8 converts hexadecimal digits to a bigint in linear time. Shifts and additions take quadratic time.
     const magnitude =
       count === 8
         ? b.readBigUInt64LE(start)

@@ -45,10 +45,7 @@ export function checkForOldNode(value: unknown): void {
 export interface RicherFormat {
   /** Whether a string may have half of a surrogate pair. */
   readonly takesHalves: boolean;
-  /**
-   * Whether this is an instance of a subclass of `Array`, `Map`, `Set` or a similar class, which would arrive
-   * as the base class.
-   */
+  /** Whether its class extends `Array`, `Map`, `Set` or the like, so it would arrive as the base class. */
   isExtended(value: object): boolean;
   /**
    * Returns the parts of a value that has no Erlang term, each with its step in the path. Returns undefined

@@ -3,9 +3,7 @@ import type { ByteWriter } from '../bytes/writer.ts';
 import { type Pid, type Port, publishPid, type Ref } from '../identifiers.ts';
 import * as tags from './tags.ts';
 
-/**
- * The atom cache of a connection. For a cached atom, the encoder writes only ATOM_CACHE_REF and its index.
- */
+/** A connection's atom cache. For a cached atom, the encoder writes only ATOM_CACHE_REF and its index. */
 export interface AtomIndexes {
   /** Returns the atom's index in the current frame's header, or -1 if the atom must be written in full. */
   indexOf(atom: Atom): number;

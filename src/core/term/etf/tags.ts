@@ -34,15 +34,11 @@ export const ATOM_UTF8_EXT = 118;
 export const SMALL_ATOM_UTF8_EXT = 119;
 export const V4_PORT_EXT = 120;
 
-/**
- * The deepest nesting to encode, and by default to decode. Erlang has no limit. Real messages are below 50.
- */
+/** The deepest nesting to encode, and by default to decode. Erlang has no limit. Real ones stay below 50. */
 export const MAX_TERM_DEPTH = 1024;
 /** The longest list of bytes that is encoded as STRING_EXT. Its length has 16 bits. */
 export const MAX_STRING_EXT = 65_535;
-/**
- * The longest integer to encode: 4,194,240 bits. A longer one makes OTP 26 and later close the connection.
- */
+/** The longest integer to encode: 4,194,240 bits. A longer one makes OTP 26 or later close the connection. */
 export const MAX_SENT_BIG_BYTES = 524_280;
 /** The longest integer that is decoded. V8 allows twice as many bytes. */
 export const MAX_BIG_BYTES = 64 * 1024 * 1024;

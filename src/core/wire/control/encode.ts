@@ -69,9 +69,7 @@ const HEADER_START_BYTES = 2;
 const FRAGMENT_DATA_BYTES = 65_536;
 /** For fragments between Beamish nodes. Longer fragments need fewer writes. */
 const OWN_FRAGMENT_DATA_BYTES = 4 * FRAGMENT_DATA_BYTES;
-/**
- * A message at most this much longer than a fragment is sent whole, such as 64 KiB with its control tuple.
- */
+/** A message at most this much longer than a fragment is sent whole, such as 64 KiB and its control tuple. */
 const WHOLE_ABOVE_BYTES = 1024;
 
 export class DistEncoder {

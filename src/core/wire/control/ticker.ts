@@ -1,9 +1,7 @@
 interface TickerOptions {
   /** Like OTP's `net_ticktime`. */
   readonly netTickTimeMs: number;
-  /**
-   * Whether either node is hidden. Then a silent peer gets ticks even while other data is sent, as in OTP.
-   */
+  /** Whether either node is hidden. Then a silent peer gets ticks even beside other data, as in OTP. */
   readonly hidden: boolean;
   /** How many times per `netTickTimeMs` the ticker checks the connection. @default 4 */
   readonly tickIntensity?: number;

@@ -286,9 +286,7 @@ export class Acceptor {
     return { type: 'up', peer, replacesOld: this.#replacesOld };
   }
 
-  /**
-   * A node that asks for a name and the one that gives it are hidden to each other. OTP returns NAME_ME too.
-   */
+  /** The node that asks for a name and the one that gives it are mutually hidden. OTP returns NAME_ME too. */
   get #localFlags(): DistFlags {
     const { flags } = this.#options.local;
     const told = this.#challengeVersion === 5 ? flags & 0xffffffffn : flags;

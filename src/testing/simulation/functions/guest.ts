@@ -38,9 +38,7 @@ export interface Guest {
   readonly name: string;
   /** For a node that the program starts. */
   readonly env: Env;
-  /**
-   * For the user's code. The node has its own random numbers, which so stay the same if that code changes.
-   */
+  /** For the user's code. The node has its own random numbers, which stay the same if that code changes. */
   readonly random: GuestRandom;
   /**
    * For pools of random bytes that packages keep. They are filled at times that differ between runs, and so

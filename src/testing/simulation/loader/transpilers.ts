@@ -148,9 +148,7 @@ function find({ name, through }: Transpiler, file: string): string | undefined {
 
 const paths = new Map<string, string | undefined>();
 
-/**
- * @param isValid - whether the result is JavaScript of today. Oxc leaves standard decorators and `using` in
- */
+/** @param isValid - whether the result is current JavaScript. Oxc keeps standard decorators and `using` */
 export function transpile(
   code: string,
   file: string,

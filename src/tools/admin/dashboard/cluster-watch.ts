@@ -227,7 +227,6 @@ export class ClusterWatch {
     return names;
   }
 
-  /** Watches all nodes of the cluster. */
   #follow(isFirst: boolean): void {
     const { inspector, clock } = this.#options;
     const names = this.#names();

@@ -98,9 +98,7 @@ export class EntityQuestions {
     );
   }
 
-  /**
-   * Finds the stored keys without a process that contain the text. The search for processes finds the others.
-   */
+  /** Finds the stored keys without a process that contain the text. The process search finds the others. */
   async search(text: string): Promise<FoundKeys> {
     const pages = await Promise.all(
       (await this.#wanted(text)).map(async ({ entity, part }) => {

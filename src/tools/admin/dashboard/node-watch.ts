@@ -23,9 +23,7 @@ const KEPT_MS = 10_000;
 const LONGEST_MAILBOXES = 20;
 /** The nodes of a large cluster are asked less often, so that the node with the dashboard has little work. */
 const PAUSE_MS_PER_NODE = 20;
-/**
- * To find the longest mailboxes, a node reads all. So nodes with very many processes are asked less often.
- */
+/** To find the longest mailboxes, a node reads all. So nodes with many processes are asked less often. */
 const PAUSE_MS_PER_PROCESS = 0.025;
 const LONGEST_READING_PAUSE_MS = 4_000;
 /** The question about links comes even less often, because each node measures its links to all others. */
@@ -137,10 +135,7 @@ export class NodeWatch {
     return this.#measurements >= 2;
   }
 
-  /**
-   * Whether the charts can show this node. Before `hasTraffic`, its traffic comes from the record that the
-   * node keeps itself.
-   */
+  /** Whether the charts can show this node. Before `hasTraffic`, its traffic is from its own record. */
   get isMeasured(): boolean {
     const { agoMs = [] } = this.past?.record ?? {};
     return this.hasTraffic || (this.#measurements === 1 && agoMs.length > 0);

@@ -32,9 +32,7 @@ export function findProcesses(processes: readonly ClusterProcess[], text: string
 export const linesOf = (processes: readonly ClusterProcess[], isTree: boolean): readonly ProcessLine[] =>
   isTree ? treeLines(processes) : processes.slice(0, MAX_ROWS).map((process) => ({ depth: 0, process }));
 
-/**
- * Returns the lines of each node's tree: supervisors first, then the processes with the longest mailboxes.
- */
+/** Returns each node's tree as lines: supervisors first, then the processes with the longest mailboxes. */
 export function treeLines(processes: readonly ClusterProcess[]): readonly ProcessLine[] {
   const byNode = new Map<string, ClusterProcess[]>();
   for (const process of processes) {

@@ -87,9 +87,7 @@ async function runningKeys(
   return answers.flatMap((answer) => (answer.status === 'fulfilled' ? answer.value : []));
 }
 
-/**
- * Without a node, `pid` is a key's address, such as `room/42`. Its process may run on any node, or on none.
- */
+/** Without a node, `pid` is a key's address, such as `room/42`. Its process may run on any node or none. */
 async function processView(o: Parts, query: URLSearchParams): Promise<ProcessView> {
   const pid = query.get('pid') ?? '';
   let node = query.get('node') ?? '';

@@ -6,7 +6,6 @@ export interface Point {
   readonly value: number;
 }
 
-/** What the numbers of a chart mean. */
 export interface Scale {
   readonly text: (value: number) => string;
   /** The text of a grid line, if it should be shorter. */
@@ -22,9 +21,7 @@ export const COUNTS: Scale = { text: countText, atLeast: 10, base: 1_000 };
 export const SIZES: Scale = { text: sizeText, atLeast: 1_024, base: 1_024 };
 export const TRAFFIC: Scale = { ...SIZES, text: (value) => `${sizeText(value)}/s`, lineText: sizeText };
 
-/**
- * The time under the pointer. All charts mark it, so that a person sees what else happened at this moment.
- */
+/** The time under the pointer. All charts mark it, so that a person sees what else happened then. */
 let pointedMs: number | undefined;
 const listeners = new Set<(atMs: number | undefined) => void>();
 
@@ -34,7 +31,7 @@ export function pointAt(atMs: number | undefined): void {
   for (const listener of listeners) listener(atMs);
 }
 
-/** Points that are further apart have a gap. A simulation has a point for each change, and no gaps. */
+/** The line has a gap where points are further apart. A simulation has a point per change, and no gaps. */
 const LONGEST_PAUSE_MS = 20_000;
 
 /**

@@ -21,10 +21,7 @@ import {
 export const NAMED_NODES = 16;
 /** With more links, their texts would cover each other. */
 const NAMED_LINKS = 6;
-/**
- * With more links, the picture would show nothing. It has those with the most traffic, and all links of the
- * chosen node.
- */
+/** With more links, the picture would show nothing. It has the busiest, and all links of the chosen node. */
 export const SHOWN_LINKS = 60;
 /** Movement costs the browser time, and shows nothing if everything moves. */
 const MOVING_LINKS = 12;
@@ -174,9 +171,7 @@ function troubledOf(nodes: readonly (NodeState & { readonly state: string })[]):
 interface Place {
   readonly x: number;
   readonly y: number;
-  /**
-   * The direction outwards from the graph's middle. The name is on that side of the dot, away from the links.
-   */
+  /** The direction away from the middle. The name is on that side of the dot, away from the links. */
   readonly towards: { readonly x: number; readonly y: number };
 }
 

@@ -1,6 +1,4 @@
-/**
- * A space beside a bracket or after a comma, a text, a binary, a bracket, a comma, or anything between them.
- */
+/** A space beside a bracket or after a comma, a text, a binary, a bracket, a comma, or anything between. */
 const TOKEN =
   /(?<=[[{,]) | (?=[}\]])|<<(?:"(?:[^"\\]|\\.)*"(?:\/utf8)?|[\d,:]*)(?:\.\.\.)?>>|"(?:[^"\\]|\\.)*"?|'(?:[^'\\]|\\.)*'?|#?\{|[[\]},]|(?:(?! [}\]])[^"'#{}[\],<])+|./gs;
 

@@ -1,7 +1,4 @@
-/**
- * The program of the dashboard, which runs in the browser. `../dashboard/messages.ts` has the types of what
- * the server sends.
- */
+/** The dashboard's program in the browser. `../dashboard/messages.ts` has the types of the server's data. */
 
 import { render } from 'preact';
 import { useEffect } from 'preact/hooks';

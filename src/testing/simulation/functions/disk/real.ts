@@ -1,7 +1,4 @@
-/**
- * The functions of `node:fs` as they were before a program could patch them. They reach the real disk only
- * inside `outside`.
- */
+/** The functions of `node:fs` before any program's patch. They reach the real disk only inside `outside`. */
 import fs from 'node:fs';
 import { put } from '../replace.ts';
 

@@ -71,7 +71,6 @@ function checkOwner(guest: Guest, driver: Driver, database: Native, sql?: unknow
   owners.set(database, undefined);
 }
 
-/** Returns the SQL that the driver gets. */
 function redirectSql(guest: Guest, driver: Driver, database: Native, sql: unknown): unknown {
   checkOwner(guest, driver, database, sql);
   const redirected = typeof sql === 'string' ? throughFunction(sql, PATH_FUNCTION) : sql;

@@ -34,8 +34,7 @@ export function abandon(sockets: Sockets, freeHandle: () => void): void {
   later(freeHandle);
   for (const socket of new Set(sockets)) {
     if (socket === undefined) continue;
-    // An `Agent` of undici may outlive the program, and must not use its idle connection again. No request
-    // waits on it.
+    // An undici `Agent` may outlive the program, and must not reuse its idle connection. No request waits.
     if (hidden(socket, 'no ref') === true && !socket.destroyed) socket.destroy().emit('close', false);
     mute(socket);
     const session = sessionOf(socket);

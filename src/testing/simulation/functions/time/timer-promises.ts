@@ -1,4 +1,3 @@
-/** `node:timers/promises`, on the timers of `timers.ts`. */
 import timersPromises from 'node:timers/promises';
 import type { Guest } from '../guest.ts';
 import type { Replacement, Simulated } from '../replace.ts';
