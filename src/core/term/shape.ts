@@ -15,7 +15,9 @@ export type TypeOf<S extends Shape> = NonNullable<S['type']>[0];
 
 type Shapes = Readonly<Record<string, Shape>>;
 type Optional<S extends Shapes> = { [K in keyof S]: undefined extends TypeOf<S[K]> ? K : never }[keyof S];
-type Fields<S extends Shapes> = { readonly [K in keyof S as Exclude<K, Optional<S>>]: TypeOf<S[K]> } & {
+export type Fields<S extends Shapes> = {
+  readonly [K in keyof S as Exclude<K, Optional<S>>]: TypeOf<S[K]>;
+} & {
   readonly [K in keyof S as Extract<K, Optional<S>>]?: TypeOf<S[K]>;
 };
 

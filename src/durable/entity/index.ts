@@ -117,6 +117,18 @@
  * state is saved), or *sending* (the state goes to the next host). `key/key-machine.ts` has the transitions,
  * and tells what happens to a key that crashes while it moves.
  *
+ * # Terms of `placement/`, `host/` and `operations/`
+ *
+ * - A node's *creation* tells its starts apart. Node A *hears* node B while A gets the heartbeats of B.
+ * - A *lost* host is silent, and may still run. An *ended* host does not. One that has *left* has said so.
+ * - The *holdings* of a host are its shards of one entity, with their lease. A host that is *held back* or
+ *   *barred* takes no shards. In a *conflict*, two hosts run one shard.
+ * - A *run* of a host is the life of one row at an arbiter. The row's *number* grows with each renewal.
+ * - A *full key* or an *address* is `entity/key`. A key is *escaped* on its way to and from a tool.
+ * - A search *proposes* keys, and their stored states decide. *Work* is what the tools list as tasks: runs,
+ *   stuck alarms and failed sends.
+ * - `placement/term.ts` has the terms of the quorum, and `placement/backlogs.ts` those of a backlog.
+ *
  * # The layers
  *
  * Each imports only those before it, and `../storage/`.

@@ -64,7 +64,6 @@ export class DeltaEncoding {
 
   // ---- Heartbeats ----
 
-  /** Returns what each of the nodes gets. */
   beats(beat: WholeBeat, to: readonly string[]): (WholeBeat | Pulse)[] {
     const { from, port, coordinator, hears, sentMs, ageMs, coordinatorMs, lostAgeMs } = beat;
     const echoes = new Map(hears);

@@ -9,8 +9,8 @@
 
 import { FencedError } from '../../../core/errors.ts';
 import { type Clock, upkeepOf } from '../../../core/platform/clock.ts';
-import type { ProcessSystem } from '../../../core/process/index.ts';
-import { addressOf, EntityAddress, type Process, type Progress } from '../../../core/process/index.ts';
+import type { Process, ProcessSystem, Progress } from '../../../core/process/index.ts';
+import { addressOf, EntityAddress } from '../../../core/process/index.ts';
 import { messageToJson } from '../../../core/process/json-messages.ts';
 import { abilitiesOf, type Merge } from '../../storage/contract/abilities.ts';
 import type { AppendingStorage } from '../../storage/contract/appending.ts';
@@ -117,83 +117,75 @@ export class HostedEntity implements KeyHost {
   #usesTimers = false;
   readonly #unsendable: Unsendable;
   readonly #links: EntityLinks;
-  /** The clock of leases and of the machines. */
   readonly #upkeep: Clock;
 
+  /** A part that gets `this` must only keep it, because the entity is not complete yet. */
   constructor(definition: Definition, links: EntityLinks) {
+    const { name, options, isSingleton } = definition;
+    const { system } = links;
+    const { appends = false, arbiter } = abilitiesOf(options.storage);
+    const version = versionOf(definition);
+    const line = `the option upgrade of ${name} never runs, because its version is 1. Give it version: 2`;
+    if (options.upgrade !== undefined && version === 1) system.logger.report('UPGRADE_NEVER_RUNS', line);
+
+    // What the parts need is in constants, so the compiler checks the order.
+    const members = options.onPartition === 'stop' ? options.members : undefined;
+    const holdings = new Holdings({ shards: shardsOf(isSingleton), version, members }, arbiter !== undefined);
+    const fields = new FieldCheck(definition, links);
+    const attached = links.storages.attach(options.storage, options.merge && this.#merge, {
+      fields,
+      onStall: (address) => this.keyProcessOf(addressOf(address).key)?.resumes(),
+      onWrite: () => {
+        this.isUnstamped = true;
+      },
+    });
+    const { kind, storage, pacer, search, sweep, starts, leases } = attached;
+
     this.definition = definition;
     this.#links = links;
-    this.system = links.system;
+    this.system = system;
     this.deathWatch = links.deathWatch;
     this.meter = links.storages.meter;
     this.search = links.search;
-    this.#upkeep = upkeepOf(links.system.clock);
-    this.#unsendable = new Unsendable((key) => this.keyProcessOf(key), links);
-    const { options } = definition;
-    const { members, onPartition } = options;
-    const { appends = false, arbiter } = abilitiesOf(options.storage);
+    this.#upkeep = upkeepOf(system.clock);
     this.appends = appends;
-    if (options.upgrade !== undefined && versionOf(definition) === 1)
-      links.system.logger.report(
-        'UPGRADE_NEVER_RUNS',
-        `the option upgrade of ${definition.name} never runs, because its version is 1. Give it version: 2`,
-      );
-    this.holdings = new Holdings(
-      {
-        shards: shardsOf(definition.isSingleton),
-        version: versionOf(definition),
-        members: onPartition === 'stop' ? members : undefined,
-      },
-      arbiter !== undefined,
-    );
-    this.steps = new HostedSteps(this.holdings, links.steps);
-    const merge: Merge = (mine, theirs, key) =>
-      pack(
-        survivor([open(mine), open(theirs)], {
-          key,
-          options: this.definition.options,
-          report: (text) => links.system.logger.report('MERGE_FAILED', text, { key }),
-        })!,
-      );
-    this.fields = new FieldCheck(definition, links);
-    const { kind, storage, pacer, search, sweep, starts, leases } = links.storages.attach(
-      options.storage,
-      options.merge && merge,
-      {
-        fields: this.fields,
-        onStall: (name) => this.keyProcessOf(addressOf(name).key)?.resumes(),
-        onWrite: () => {
-          this.isUnstamped = true;
-        },
-      },
-    );
+    this.holdings = holdings;
+    this.fields = fields;
     this.storage = storage;
     this.pacer = pacer;
     this.starts = starts;
     this.#search = search;
     this.#sweep = sweep;
-    sweep?.add(this.name, {
-      owned: this.holdings.owned,
-      isDormant: (key) => this.owns(key) && this.mayOpen(key) && !this.keys.machines.has(key),
-    });
     this.leases = leases;
-    leases?.machine.entities.set(this.name, this.holdings);
-    this.#selfStarts = new SelfStarts(this, search, links.moves);
+    this.#unsendable = new Unsendable((key) => this.keyProcessOf(key), links);
+    this.steps = new HostedSteps(holdings, links.steps);
+    this.#selfStarts = new SelfStarts(this, links.moves);
     this.alarms = new AlarmStarts({
       hasStorage: storage !== undefined,
-      clock: links.system.clock,
+      clock: system.clock,
       pacer,
       owns: (key) => this.owns(key),
       hasProcess: (key) => this.processOf(key) !== undefined,
       // The key may have been removed since its alarm was read.
       start: (key) => void this.start(key, ONLY_IF_STORED),
-      afterBackground: (go) => links.system.scheduler.background.add(this.name, go),
+      afterBackground: (go) => system.scheduler.background.add(name, go),
     });
-    this.keys = new Keys(this.name, this.holdings, { storage: kind, merges: options.merge !== undefined });
+    this.keys = new Keys(name, holdings, { storage: kind, merges: options.merge !== undefined });
     this.handoff = new StateHandoff(this, links);
-    this.idleStops = new IdleStops(this, links.system, links.budget);
-    this.#swap = new CodeSwap(this, links.system);
+    this.idleStops = new IdleStops(this, system, links.budget);
+    this.#swap = new CodeSwap(this, system);
+
+    // Only the complete entity joins what it shares with the other entities of its storage.
+    const isDormant = (key: string) => this.owns(key) && this.mayOpen(key) && !this.keys.machines.has(key);
+    sweep?.add(name, { owned: holdings.owned, isDormant });
+    leases?.machine.entities.set(name, holdings);
+    if (storage !== undefined) search.add(name, this.#selfStarts.searcher(storage));
   }
+
+  readonly #merge: Merge = (mine, theirs, key) => {
+    const report = (text: string) => this.system.logger.report('MERGE_FAILED', text, { key });
+    return pack(survivor([open(mine), open(theirs)], { key, options: this.definition.options, report })!);
+  };
 
   /** Runs all keys with this code from now on. It must have the same storage. */
   replace(definition: Definition): void {

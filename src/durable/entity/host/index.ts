@@ -1,7 +1,6 @@
 /**
  * The entities of one node. It agrees with other hosts on the owners of all shards, starts and moves
- * processes, and finds the process for each message. `../index.ts` tells the protocol, and defines *host*,
- * *shard*, *lease*, *coordinator* and *arbiter*.
+ * processes, and finds the process for each message. `../index.ts` tells the protocol and its terms.
  *
  * The machines of `../placement/` and `../key/` decide, and this folder does the I/O. Requests of other nodes
  * (`service.ts`) and timers (`#tick`) become events of the machines (`core.ts`, `driver.ts`), and
@@ -12,14 +11,12 @@
  * - `keys/`: the process of a key, when it may start, and when it stops. An *order* tells it to leave.
  * - `moves/`: gives shards and states to other hosts, in a rebalance or a *drain* (a graceful shutdown).
  * - `storage/`: what a host does around each storage: leases, time limits, searches, sweeps and checks.
- * - `sharing/`: makes sure that the hosts of an entity share its storage, and that such hosts find each
- *   other.
+ * - `sharing/`: makes sure that the hosts of an entity share its storage, and find each other.
  *
- * A *full key* is `entity/key`. A node's *creation* tells its starts apart. `upkeep` is the clock of
- * heartbeats and leases, whose idle time a simulation may skip. Never compare its times with those of
- * `clock`.
+ * `upkeep` is the clock of heartbeats and leases, whose idle time a simulation may skip. Never compare its
+ * times with those of `clock`.
  *
- * The constructor lists the parts, and each needs only those before it.
+ * The constructor lists the parts. Each needs only those before it, and must not call `core.step` there.
  */
 
 import { messageOf } from '../../../core/errors.ts';

@@ -52,7 +52,6 @@ export class Messenger {
     this.#answers.delete(id);
   }
 
-  /** Returns the methods that other nodes call. */
   methods(self: ActorSelf) {
     return {
       beat: (beat: WholeBeat) => {

@@ -29,15 +29,8 @@ interface Parts {
   readonly search: Search;
 }
 
-export function serviceOf({
-  core,
-  messenger,
-  transfers,
-  siblings,
-  deadlocks,
-  view,
-  search,
-}: Parts): AnyActor {
+export function serviceOf(parts: Parts): AnyActor {
+  const { core, messenger, transfers, siblings, deadlocks, view, search } = parts;
   const { hosted, routes, moves, copies } = core;
   const service = actor(ENTITIES, (self) => {
     core.system.lookup(self.pid)!.extra.replicates = true;

@@ -49,7 +49,8 @@ export async function askHost<T>(
 }
 
 /** Whether an error of `askHost` means that the host has not answered in time. */
-export const isLate = (error: unknown): boolean => (error as Error).cause instanceof CallTimeoutError;
+export const isLate = (error: unknown): boolean =>
+  (error as Error | undefined)?.cause instanceof CallTimeoutError;
 
 /** Asks one host after the other. A slow storage is not asked twice. */
 export async function askAny<T>(hosts: readonly string[], ask: (host: string) => Promise<T>): Promise<T> {

@@ -1,6 +1,5 @@
 /**
- * Finds, retries, cancels and reruns the tasks of a cluster, for `node.tasks()`, `beamish tasks` and the
- * dashboard.
+ * Finds, retries, cancels and reruns the tasks of a cluster, for `node.tasks()` and the tools.
  *
  * Any Beamish node says who hosts an entity and who owns a key. Any host reads the tasks of all keys from
  * the storage. Only the owner of a key changes one.
@@ -8,9 +7,12 @@
  * `work.ts` has the kinds of rows. Only the owner of a key knows of a stuck alarm, of a step that waits for
  * its turn in a crash loop, and of the stuck sends of a removed key. Failed sends from SQL are in the
  * database, so any of its hosts lists and changes them, even those to an entity that no node hosts.
+ * `findSends` adds such entities. Await it before you use `entities`, `pages` or `#hostsOf`.
+ *
+ * `#ask` calls `../../remote-functions.ts` by name, also on earlier releases. Make new arguments optional.
  */
 
-import { CallTimeoutError, messageOf, OptionsError } from '../../../core/errors.ts';
+import { messageOf, OptionsError } from '../../../core/errors.ts';
 import { addressOf } from '../../../core/process/index.ts';
 import { INBOX_TASK, type InboxCounts } from '../../storage/contract/inbox.ts';
 import type { Rerun, RerunOutcome, TaskCommand, TaskCommanded } from '../key/task-commands.ts';
@@ -86,7 +88,7 @@ export interface TaskId {
   readonly task: string;
 }
 
-/** The list has, for all entities: stuck alarms, stuck sends of removed keys, stuck tasks, the others. */
+/** The list is sorted by part, entity and key. `removed` has the stuck sends of removed keys. */
 const PARTS = ['alarm', 'removed', 'stuck', 'other'] as const;
 
 /** A place in the list. */
@@ -137,8 +139,6 @@ export class ClusterTasks {
     for (const { node, answer } of answers) {
       const names = Object.keys(answer?.hosted ?? {}).join();
       if (names !== '') this.#groups.set(names, [...(this.#groups.get(names) ?? []), node]);
-    }
-    for (const { node, answer } of answers)
       for (const [entity, numbers] of Object.entries(answer?.hosted ?? {})) {
         const { isSingleton, hasState, keysWithStuckAlarms, removedKeysWithStuckSends } = numbers;
         const { nodes = [], withStuckAlarms = [], withStuckSends = [] } = this.#hosts.get(entity) ?? {};
@@ -147,6 +147,7 @@ export class ClusterTasks {
         if (removedKeysWithStuckSends) withStuckSends.push(node);
         this.#hosts.set(entity, { isSingleton, nodes, withStuckAlarms, withStuckSends });
       }
+    }
   }
 
   /**
@@ -188,6 +189,7 @@ export class ClusterTasks {
     return this.#hosts.get(entity)?.isSingleton === false;
   }
 
+  /** @throws Error if the entity can have no tasks */
   #hostsOf(entity: string): Hosts {
     const hosts = this.#hosts.get(entity);
     if (hosts !== undefined && nodesOf(hosts).length > 0) return hosts;
@@ -262,7 +264,7 @@ export class ClusterTasks {
     return [...byKey.keys()].sort().map((key) => byKey.get(key)!);
   }
 
-  /** Each page has one list of tasks for each key. */
+  /** Yields up to `most` keys after the key `first`, in pages. A page has one list of tasks for each key. */
   async *pages(entity: string, wanted: Wanted, first: string | undefined, most: number) {
     const { nodes, isSingleton } = this.#hostsOf(entity);
     if (nodes.length === 0) return;
@@ -288,12 +290,12 @@ export class ClusterTasks {
       return found && { ...found, tasks: found.tasks.map(workOf).filter((work) => work.kind === 'run') };
     } catch (error) {
       // A slow storage is not asked twice.
-      if ((error as Error | undefined)?.cause instanceof CallTimeoutError) throw error;
+      if (isLate(error)) throw error;
       return undefined;
     }
   }
 
-  /** A host that does not answer only leaves its tasks without the flag. */
+  /** Adds `isQueued`, which only owners know. A host that does not answer leaves its tasks without it. */
   async #withQueued<Row extends TaskRow>(entity: string, lists: Row[][]): Promise<Row[][]> {
     const keys = lists.flatMap((rows) => rows.find(({ status }) => status === 'running')?.key ?? []);
     if (keys.length === 0) return lists;
@@ -338,10 +340,7 @@ export class ClusterTasks {
     return all;
   }
 
-  /**
-   * Resolves when the change is durable.
-   * @param run - that of a `Timeline`: no other run or send is changed
-   */
+  /** Resolves when the change is durable. With the `run` of a `Timeline`, no other run or send is changed. */
   async command(id: TaskId, command: TaskCommand, run?: string): Promise<Commanded> {
     const more = [command, ...(run === undefined ? [] : [run])];
     return commandedOf(id.task, await this.#askOwner<TaskCommanded>(id, 'commandTask', more));
@@ -358,6 +357,7 @@ export class ClusterTasks {
     return this.#askOwner(id, 'describeRerun', [run]);
   }
 
+  /** A host answers undefined if it does not own the key. Only then is it safe to ask again. */
   async #askOwner<T>({ entity, key, task }: TaskId, fn: string, more: readonly unknown[]): Promise<T> {
     await this.findSends(entity);
     const hosts = this.#hostsOf(entity);
@@ -386,10 +386,7 @@ export class ClusterTasks {
     throw cannot('it moves to another node. Try again');
   }
 
-  /**
-   * Yields the stuck work of an entity in pages, each once, also if it is retried and stuck again meanwhile.
-   * @param task - undefined for all
-   */
+  /** Yields pages of the stuck work of one task or all, each once, even if it is retried and stuck again. */
   async *stuck(entity: string, task: string | undefined): AsyncGenerator<Work[]> {
     const chosen = (rows: Work[]): Work[] => {
       if (task !== undefined) return rows.filter((row) => row.task === task);

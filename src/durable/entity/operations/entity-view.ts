@@ -1,4 +1,10 @@
-/** Answers questions about entities, for `node.ts`, the page `/metrics` and the command line. */
+/**
+ * Says where keys run, for `node.ts`, the page `/metrics` and the tools. It starts no key.
+ *
+ * Each question has two halves. `snapshots`, `locate` and `keys` ask all connected nodes, and merge the
+ * answers. `methods` has the answers of this node. Other releases and `Beamish.Entity` in Elixir read these
+ * too, so keep each field, and make a new one optional.
+ */
 
 import type { ActorSelf } from '../../../core/actor/actor-self.ts';
 import { CallTimeoutError, messageOf } from '../../../core/errors.ts';
@@ -171,7 +177,7 @@ interface KeysHere {
 }
 
 export class EntityView {
-  /** When each Erlang or Elixir node has connected. */
+  /** When each Erlang or Elixir node has connected. `../host/index.ts` keeps it. */
   readonly connectedMs = new Map<string, number>();
   readonly #host: Host;
 
@@ -229,6 +235,7 @@ export class EntityView {
   async locate({ entity, key }: EntityAddress): Promise<EntityPlace> {
     const answers = await this.#ask('keyHere', [entity, key], () => this.#keyHere(entity, key));
     const hosts = answers.flatMap(({ node, answer }) => (answer === undefined ? [] : [{ node, ...answer }]));
+    // While a key moves or is in conflict, several hosts claim it. The strongest claim counts.
     const found =
       hosts.find(({ since }) => since !== undefined) ??
       hosts.find(({ isOwner, hasLease }) => isOwner && hasLease) ??
@@ -255,9 +262,7 @@ export class EntityView {
     );
     const nodes = new Map<string, string | undefined>();
     for (const { node, answer } of answers)
-      for (const [key, isRunning] of answer?.keys ?? [])
-        if (isRunning) nodes.set(key, node);
-        else if (!nodes.has(key)) nodes.set(key, undefined);
+      for (const [key, isRunning] of answer?.keys ?? []) nodes.set(key, isRunning ? node : nodes.get(key));
     const failing = new Set(
       answers.flatMap(({ answer }) => answer?.keys.flatMap(([key, , fails]) => (fails ? [key] : [])) ?? []),
     );
@@ -274,6 +279,7 @@ export class EntityView {
     };
   }
 
+  /** Never rejects. `here` gives the answer of this node. */
   async #ask<T>(
     method: Question,
     args: readonly unknown[],
@@ -335,6 +341,7 @@ export class EntityView {
       : storedKeys(hosted.definition.options.storage, entity, () => hosted.storage?.keys(entity));
     const wanted = folded(search);
     const isWanted = (key: string): boolean => key > after && (wanted === '' || folded(key).includes(wanted));
+    // Of all stored keys, at most two pages are kept. The key beyond `limit` shows that there are more.
     let found = new Set([...running].filter(isWanted));
     for await (const stored of pages)
       for (const key of stored)

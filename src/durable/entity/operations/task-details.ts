@@ -42,10 +42,7 @@ export interface StepRow
   readonly kind: StepKind;
   /** The `number` of the innermost scope in which it began. */
   readonly scope?: number;
-  /**
-   * `stopped`: the task is stuck at another place, or the run has ended before the step. `open`: a scope that
-   * has not ended.
-   */
+  /** `stopped`: the task is stuck elsewhere, or the run has ended before the step. `open`: only a scope. */
   readonly status: ListedStatus | 'done' | 'cancelled' | 'skipped' | 'timeout' | 'stopped' | 'open';
   readonly startedAt: number;
   readonly endedAt: number | undefined;

@@ -85,7 +85,7 @@ export class Arbitration {
   readonly others = new OtherHosts(this.entities);
   readonly admission = new Admission();
   private readonly id: string;
-  /** A *run* is the life of one row of this host. After a refusal, the next run replaces the row. */
+  /** After a refusal, the next run replaces the row. */
   private runs = 1;
   private replaces: string | undefined;
   private number = 0;

@@ -8,6 +8,8 @@
  *
  * The shards of a host that is lost meanwhile, its *orphans*, go to one side: of those that had no backlog
  * with that host, to the side with the smallest name.
+ *
+ * `contacts.ts` feeds it. `heard` and `tick` notice a backlog, and note its time in `signMs`.
  */
 import { BEAT_MS, type Beat, HEARD_MS, LOST_MS } from './failure-detector.ts';
 import type { TableData } from './reports.ts';
@@ -27,7 +29,7 @@ export interface Traffic {
 const OVERDUE_MS = HEARD_MS - BEAT_MS;
 const NEVER = Number.NEGATIVE_INFINITY;
 
-/** One start of another host. */
+/** One start of another host. Points in time are on the clock of this node. */
 interface Host {
   beat: Beat;
   /** When this node sent the last heartbeat that the host has answered. */
@@ -39,7 +41,7 @@ interface Host {
   readMs: number;
   /** `Traffic.beatsMs` at the host's last heartbeat. */
   beatsMs: number;
-  /** When bytes have last stood in for its heartbeats. */
+  /** When it was last backlogged, so that bytes stood in for its heartbeats. */
   signMs: number;
   /** Whether it has given its shards away, perhaps to another side. */
   hasLeft?: boolean;
@@ -66,9 +68,9 @@ export class Backlogs {
     const known = this.hosts.get(beat.from);
     const host = known?.beat.creation === beat.creation ? known : { answeredMs: NEVER, signMs: NEVER };
     const echoMs = ours(beat.hears);
+    const endsBacklog = host.signMs - host.answeredMs > OVERDUE_MS && nowMs - (echoMs ?? NEVER) <= OVERDUE_MS;
     // The next backlog may begin before the host has reported again.
-    if (host.signMs - host.answeredMs > OVERDUE_MS && nowMs - (echoMs ?? NEVER) <= OVERDUE_MS)
-      host.signMs = nowMs;
+    if (endsBacklog) host.signMs = nowMs;
     host.answeredMs = echoMs ?? host.answeredMs;
     const unreadMs = ours(beat.unread) ?? (echoMs === undefined ? Number.POSITIVE_INFINITY : 0);
     this.hosts.set(beat.from, Object.assign(host, traffic, { beat, unreadMs, readMs: nowMs }));
@@ -82,8 +84,9 @@ export class Backlogs {
       if (traffic === undefined || traffic.beatsMs - host.beatsMs > 2 * BEAT_MS) continue;
       if (traffic.reads !== host.reads) host.readMs = nowMs;
       host.reads = traffic.reads;
-      const { readMs, unreadMs, answeredMs } = host;
-      if (unreadMs <= HEARD_MS && readMs - unreadMs - answeredMs > OVERDUE_MS) host.signMs = readMs;
+      // Bytes have passed in both directions until this time. If heartbeats have not, they wait behind those.
+      const passedMs = host.readMs - host.unreadMs;
+      if (host.unreadMs <= HEARD_MS && passedMs - host.answeredMs > OVERDUE_MS) host.signMs = host.readMs;
     }
   }
 
@@ -142,7 +145,7 @@ export class Backlogs {
   /** For each shard: its last owner, if no other side takes the shard when that host is lost. */
   inheritable(entity: string): (string | undefined)[] {
     const owners = this.owners.get(entity) ?? [];
-    // The side of a rival that has ended may have taken the orphans before.
+    // A backlogged host with a smaller name comes first. Even if it has ended, its side may have the orphans.
     const rivals = [...new Set([...this.hosts.values(), ...owners])].flatMap((host) =>
       host !== undefined && wasBacklogged(host) && host.beat.from < this.self ? host.beat.from : [],
     );

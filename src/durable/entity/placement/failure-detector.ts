@@ -1,6 +1,5 @@
 /**
- * Computes which nodes hear each other, and which host is the coordinator. `contacts.ts` feeds it. Node A
- * *hears* node B while A gets the heartbeats of B.
+ * Computes which nodes hear each other, and which host is the coordinator. `contacts.ts` feeds it.
  *
  * When a broken network works again, messages can arrive that were sent long ago. So each heartbeat from A to
  * B also contains the time at which B sent the last heartbeat that A has got. B compares this time with its
@@ -9,14 +8,13 @@
 
 import { strict as assert } from 'node:assert';
 import {
-  type fields,
+  type Fields,
   integer,
   listOf,
   number,
   optional,
   positions,
   string,
-  type TypeOf,
 } from '../../../core/term/shape.ts';
 
 export const BEAT_MS = 1_000;
@@ -57,10 +55,7 @@ export const OF_BEAT = {
   ageMs: number,
   /** On the clock of the coordinator. */
   coordinatorMs: number,
-  /**
-   * How long ago a node last became silent, or -1 if none has. A node whose program has certainly ended does
-   * not count.
-   */
+  /** How long ago a node last became silent, or -1 if none has. An ended node does not count. */
   lostAgeMs: number,
   /**
    * The hosts whose heartbeats are late, each with the ms for which none of its bytes have arrived. A sender
@@ -70,7 +65,7 @@ export const OF_BEAT = {
   /** The hosts that have been backlogged for so long that they have noticed it too. */
   backlogged: optional(listOf(string)),
 };
-export type Beat = TypeOf<ReturnType<typeof fields<typeof OF_BEAT>>>;
+export type Beat = Fields<typeof OF_BEAT>;
 
 interface Heard {
   readonly atMs: number;

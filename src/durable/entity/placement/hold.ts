@@ -1,7 +1,4 @@
-/**
- * Sets `Holdings.isHeldBack` for the entities of one host, while it may have the wrong storage.
- * `../host/sharing/storage-hold.ts` decides when.
- */
+/** Sets `Holdings.isHeldBack` while a host may have the wrong storage (`../host/sharing/storage-hold.ts`). */
 import type { Holdings } from './holdings.ts';
 import type { Reply } from './reports.ts';
 

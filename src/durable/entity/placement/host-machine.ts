@@ -2,9 +2,12 @@
  * Decides what one host does, so that each key has one process in the cluster. `../index.ts` tells the whole
  * protocol, and `../host/driver.ts` is the only caller.
  *
- * The machine works in rounds. It sends a report towards the coordinator (`report`), which may be this host
- * (`serve`). It applies the reply to the holdings of its entities (`replied`), and orders the moves that the
- * reply asks for. One report is in flight at a time. `contacts.ts` knows which other nodes are there.
+ * The machine works in rounds, one at a time. `report` begins a round, and `serve` takes the report towards
+ * the coordinator. `replied` ends the round: it applies the reply to the holdings of the entities, and orders
+ * moves. Call `report` whenever something has changed. During a round, it only asks for another.
+ *
+ * On the coordinator, a whole round runs inside `report`, so these three call each other. Set `reporting`
+ * before you call one of them, and rely on nothing afterwards that you have read before.
  *
  * It does no I/O and reads no clock: `step` takes an event and returns actions. Keep all of its state in
  * plain fields, so that a test can copy it, and try every order of events
@@ -44,6 +47,9 @@ type Reporting =
   | 'must repeat'
   /** As `must repeat`, but the moves that the answer has ordered are still under way. */
   | 'repeats after moves';
+
+/** Undefined: the report is dropped. */
+type Served = Reply | undefined | 'passed on';
 
 export class HostMachine {
   readonly contacts: Contacts;
@@ -278,11 +284,8 @@ export class HostMachine {
   private beat(to: readonly string[], nowMs: number): void {
     // A heartbeat makes the sender a candidate for coordinator.
     assert(this.isOpen, 'a host sends no heartbeat before it opens');
-    this.do({
-      type: 'beat',
-      to,
-      beat: { ...this.detector.beat(nowMs), ...this.contacts.backlogs.toBeat(nowMs) },
-    });
+    const beat = { ...this.detector.beat(nowMs), ...this.contacts.backlogs.toBeat(nowMs) };
+    this.do({ type: 'beat', to, beat });
   }
 
   /** Tells its state, if that is not what a heartbeat or the handshake of a node without entities says. */
@@ -346,6 +349,7 @@ export class HostMachine {
 
   // ---- Reports ----
 
+  /** Finds the coordinator. This host takes that role or gives it up here. */
   private view({ nowMs }: Around): View | undefined {
     const view = this.detector.view(nowMs, this.isOpen);
     const name = view?.coordinator;
@@ -370,16 +374,21 @@ export class HostMachine {
   private report(around: Around): void {
     if (this.phase === 'stopped') return;
     this.stopLapsed(around.nowMs);
-    if (this.reporting === 'asked' || this.reporting === 'must repeat') {
-      this.reporting = 'must repeat';
-      return;
-    }
-    this.reporting = 'asked';
+    const isInRound = this.reporting === 'asked' || this.reporting === 'must repeat';
+    this.reporting = isInRound ? 'must repeat' : 'asked';
+    if (isInRound) return;
+    const report = this.nextReport(around);
+    this.asked = { report, atMs: around.nowMs };
+    const reply = this.serve(report, 0, undefined, around);
+    if (reply !== 'passed on') this.replied(reply, around);
+  }
+
+  private nextReport(around: Around): Report {
     const { nowMs } = around;
     this.reports += 1;
     const { coordinator = '', coordinatorMs = 0 } = this.view(around) ?? {};
     const vote = this.voter.vote(coordinator, nowMs);
-    const report: Report = {
+    return {
       host: this.node,
       creation: this.creation,
       coordinator,
@@ -398,22 +407,14 @@ export class HostMachine {
       ),
       table: this.hasJoined ? around.table() : '',
     };
-    this.asked = { report, atMs: nowMs };
-    const reply = this.serve(report, 0, undefined, around);
-    if (reply !== 'passed on') this.replied(reply, around);
   }
 
   private stopLapsed(nowMs: number): void {
     for (const entity of this.voter.lapse(nowMs)) this.do({ type: 'stop processes', entity });
   }
 
-  /** Answers a report if this node is the coordinator. Otherwise it passes the report on. */
-  private serve(
-    report: Report,
-    hops: number,
-    id: number | undefined,
-    around: Around,
-  ): Reply | undefined | 'passed on' {
+  /** The coordinator answers a report, and any other node passes it on. Our own report has no `id`. */
+  private serve(report: Report, hops: number, id: number | undefined, around: Around): Served {
     const nowMs = this.wake(around);
     const view = this.view(around);
     if (view === undefined || hops > MAX_HOPS) return undefined;
@@ -435,6 +436,7 @@ export class HostMachine {
       mayGrow:
         (this.hold.phase !== 'free' && !this.isLeaving) || this.contacts.expectsHosts(around, this.leavesMs),
     });
+    // The reply is complete. For another host's report, whole rounds of this host may run from here on.
     if (coordinator.isSettled !== isSettled) this.reportAll(around);
     const due = coordinator.due(nowMs);
     if (due.length > 0) this.do({ type: 'report now', to: due.filter((name) => this.detector.hears(name)) });
@@ -456,6 +458,7 @@ export class HostMachine {
     if (isInTime) this.apply(reply, report, atMs, around.nowMs);
     if (isInTime) this.resume(reply, around);
     if (isInTime && reply.give.length > 0) {
+      // The event `moves over` begins the next round, if one is due.
       this.do({ type: 'order moves', orders: reply.give });
       return;
     }
@@ -463,6 +466,7 @@ export class HostMachine {
     if (this.reporting === 'repeats after moves') this.report(around);
   }
 
+  /** Lets a released host take shards again, once its conflicts are settled (`hold.ts`). */
   private resume(reply: Reply | undefined, { nowMs }: Around): void {
     if (this.hold.phase !== 'resuming') return;
     const heard = this.detector.mutual();

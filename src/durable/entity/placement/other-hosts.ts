@@ -1,7 +1,6 @@
 /**
  * What one host has watched in the rows of an arbiter: which other hosts live, and whose row it may delete.
- * `arbitration.ts` feeds it. A row belongs to one *run* of a host, and its *number* grows with each renewal.
- * All times are on this host's monotonic clock.
+ * `arbitration.ts` feeds it. All times are on this host's monotonic clock.
  */
 import { strict as assert } from 'node:assert';
 import { type HostRow, MIN_GRANT_MS } from '../../storage/contract/arbiter.ts';

@@ -4,6 +4,9 @@ import { strict as assert } from 'node:assert';
 import { BEAT_MS } from './failure-detector.ts';
 import type { EntityReport, TableData } from './reports.ts';
 
+/** A host that has died since it was given a shard must not become its owner. */
+type IsMember = (name: string) => boolean;
+
 export class Owners {
   readonly list: (string | undefined)[];
   /** The new owners of moving shards. They may report a shard before its old owner reports the move. */
@@ -17,10 +20,7 @@ export class Owners {
    * owner sent before the move. They do not list the shard, but the host stays its owner.
    */
   private readonly expected = new Map<number, number>();
-  /**
-   * Shards that more than one host has run, each with the hosts that must still stop running it. Such a shard
-   * must not move.
-   */
+  /** Shards in conflict, each with the hosts that must still stop running it. Such a shard must not move. */
   private readonly disputed = new Map<number, Set<string>>();
 
   constructor(shards: number) {
@@ -68,47 +68,33 @@ export class Owners {
    * Records which shards a host owns. If another host owns the same shard, one of the two must give it up.
    *
    * @param keeps - whether `host` wins against that owner. `hasRivals`: a third host runs the shard too
-   * @param isMember - a host that has died since it was given a shard must not become its owner
    * @returns the shards that `host` must give up, each with its owner
    */
   claim(
     host: string,
-    { shards, owned, giving, given, losing = [] }: EntityReport,
+    report: EntityReport,
     nowMs: number,
     keeps: (owner: string, hasRivals: boolean) => boolean,
-    isMember: (name: string) => boolean,
+    isMember: IsMember,
   ): [shard: number, owner: string][] {
+    const { shards, owned, giving, given, losing = [] } = report;
     const { list, moving, expected, disputed } = this;
     const isAtRest = giving.length + given.length + moving.size + expected.size + disputed.size === 0;
     // Nearly all reports end here, and then cost only as much as the host has shards.
     if (isAtRest && owned.length === this.count(host) && owned.every((shard) => list[shard] === host))
       return [];
-    for (const [shard, to] of given) {
-      moving.delete(shard);
-      if (list[shard] !== host || !isMember(to)) continue;
-      this.own(shard, to);
-      expected.set(shard, nowMs + 3 * BEAT_MS);
-    }
-    const claimed = new Uint8Array(shards);
-    for (const shard of owned) claimed[shard] = 1;
-    // If the owner still lists a shard that should move, the move was refused, or the order was lost.
-    for (const shard of moving.keys()) if (claimed[shard] === 1 && list[shard] === host) moving.delete(shard);
-    for (const [shard, to] of giving) {
-      claimed[shard] = 1;
-      if (list[shard] !== to) moving.set(shard, to);
-    }
-    for (const shard of disputed.keys())
-      if (claimed[shard] === 0 || list[shard] === host) this.settle(shard, host);
-    for (const shard of expected.keys())
-      if (claimed[shard] === 1 && list[shard] === host) expected.delete(shard);
+    // First the moves, so that only real differences are left.
+    this.endMoves(host, given, nowMs, isMember);
+    const claimed = this.followMoves(host, report);
     const lost: [number, string][] = [];
     for (let shard = 0; shard < shards; shard += 1) {
       const owner = list[shard];
-      if ((claimed[shard] === 1) === (owner === host)) continue;
-      if (owner === host) {
-        if ((expected.get(shard) ?? 0) <= nowMs) this.release(shard);
-      } else if (owner === undefined || moving.get(shard) === host) this.own(shard, host);
+      if (claimed[shard] !== 1) {
+        if (owner === host && (expected.get(shard) ?? 0) <= nowMs) this.release(shard);
+      } else if (owner === host) continue;
+      else if (owner === undefined || moving.get(shard) === host) this.own(shard, host);
       else if (!giving.some(([moved]) => moved === shard)) {
+        // A conflict: both hosts run the shard.
         const hasRivals = [...(disputed.get(shard) ?? [])].some((rival) => rival !== host);
         const isKept = keeps(owner, hasRivals);
         this.dispute(shard, isKept ? owner : host);
@@ -121,6 +107,33 @@ export class Owners {
     return lost;
   }
 
+  private endMoves(host: string, given: EntityReport['given'], nowMs: number, isMember: IsMember): void {
+    for (const [shard, to] of given) {
+      this.moving.delete(shard);
+      if (this.list[shard] !== host || !isMember(to)) continue;
+      this.own(shard, to);
+      this.expected.set(shard, nowMs + 3 * BEAT_MS);
+    }
+  }
+
+  /** Updates the open moves and disputes. Returns 1 for each shard that the host owns or is giving away. */
+  private followMoves(host: string, { shards, owned, giving }: EntityReport): Uint8Array {
+    const { list, moving, expected, disputed } = this;
+    const claimed = new Uint8Array(shards);
+    const isAgreed = (shard: number): boolean => claimed[shard] === 1 && list[shard] === host;
+    for (const shard of owned) claimed[shard] = 1;
+    // If the owner still lists a shard that should move, the move was refused, or the order was lost.
+    for (const shard of moving.keys()) if (isAgreed(shard)) moving.delete(shard);
+    for (const [shard, to] of giving) {
+      claimed[shard] = 1;
+      if (list[shard] !== to) moving.set(shard, to);
+    }
+    for (const shard of disputed.keys())
+      if (claimed[shard] === 0 || list[shard] === host) this.settle(shard, host);
+    for (const shard of expected.keys()) if (isAgreed(shard)) expected.delete(shard);
+    return claimed;
+  }
+
   encode(): TableData['entities'][string] {
     this.hasChanged = false;
     const hosts = [...this.counts.keys()].filter((owner) => owner !== undefined).sort();
@@ -128,10 +141,7 @@ export class Owners {
     return { hosts, owners: this.list.map((owner) => positions.get(owner) ?? -1) };
   }
 
-  /**
-   * Takes a shard from its owner. If a rival has lost a conflict over the shard and still runs it, that rival
-   * becomes the owner. Otherwise the shard is free.
-   */
+  /** Frees a shard. But if a rival has lost a conflict over it and still runs it, that rival owns it now. */
   private release(shard: number): void {
     const [rival] = this.disputed.get(shard) ?? [];
     assert(this.list[shard] !== undefined, 'only a shard with an owner can be released');

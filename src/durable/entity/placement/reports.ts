@@ -91,10 +91,7 @@ export const OF_REPORT = {
   isStandby: optional(boolean),
   /** Whether the host's lease is over, because the host was paused or had no connection. */
   isExpired: boolean,
-  /**
-   * The number of hosts that this host's last coordinator knew. When two parts of a split cluster connect,
-   * the larger part keeps its processes.
-   */
+  /** How many hosts this host's last coordinator knew. After a split, the larger part keeps its processes. */
   partSize: number,
   coordinator: string,
   /** When the coordinator sent the last heartbeat that this host knows of, on the coordinator's clock. */

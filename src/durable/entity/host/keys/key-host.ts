@@ -28,7 +28,6 @@ export interface KeyHost extends StateOwner, PauseSources {
   mayOpen(key: string): boolean;
   /** Called when the database has failed to open a key. */
   notLoaded(): void;
-  /** Gives an event to the machine of a key. */
   step(key: string, event: KeyEvent): void;
   /** Returns a promise if the storage is busy. A message to the key resolves it early. */
   turn(key: string, lane: Lane): Promise<void> | undefined;

@@ -7,8 +7,7 @@
  * but only while the host has a lease. An *order* to leave takes effect at the next `handle`, so after the
  * running handler (`leaving.ts`).
  *
- * Each key has one of these, and `handle` is on the path of each call. Add no field, closure or promise
- * lightly.
+ * Each key has one of these, and `handle` is on the path of each call. Avoid new fields and closures.
  */
 
 import { FencedError } from '../../../../core/errors.ts';
@@ -292,8 +291,7 @@ export class KeyProcess implements Behaviour, HostedKey {
     if (settling !== undefined) return this.#handleAfter(settling, message);
     if (this.order === undefined && (state.isRemoved || state.leavesFor?.(message))) this.leave('removed');
     if (this.order !== undefined) {
-      // The message shares the fate of the other waiting messages, whether the process leaves, stays or
-      // crashes.
+      // The message shares the fate of all waiting messages, whether the process leaves, stays or crashes.
       if (message !== WAKE) this.process.mailbox!.unshift(message);
       return waitsForReply(this) ? leaveAfterReplies(this) : leaveNow(this, this.order);
     }
@@ -415,7 +413,7 @@ export class KeyProcess implements Behaviour, HostedKey {
     return this.machine.newOwner;
   }
 
-  /** Ends the process after the running handler. */
+  /** Takes effect after the running handler. */
   leave(why: Leave): void {
     this.step({ type: 'order', why });
   }

@@ -36,8 +36,7 @@ function notLoaded(key: HostedKey, error: unknown): false | undefined {
   if (!key.host.leases.isOfDatabase(error)) throw error;
   key.host.notLoaded();
   // Thousands of keys may get this error.
-  const line = `${key.fullKey} cannot start: ${messageOf(error)}`;
-  key.report('KEY_LOAD_FAILED', line);
+  key.report('KEY_LOAD_FAILED', `${key.fullKey} cannot start: ${messageOf(error)}`);
   key.system.end(key.process, reasonOf(error), error);
   return undefined;
 }

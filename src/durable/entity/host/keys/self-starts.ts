@@ -2,14 +2,14 @@
 import { backoffMs } from '../../../../core/platform/wait.ts';
 import type { Holdings } from '../../placement/holdings.ts';
 import type { Moves } from '../moves/moves.ts';
-import type { AlarmSearch } from '../storage/alarm-search.ts';
+import type { Searcher } from '../storage/alarm-search.ts';
 import type { KeyHost } from './key-host.ts';
 
 const RESTART_MS = 500;
 /** The longest pause before a restart. After a longer run, a singleton starts with the shortest again. */
 const STABLE_MS = 30_000;
 
-interface Entity extends Pick<KeyHost, 'definition' | 'system' | 'storage' | 'alarms' | 'shardOf'> {
+interface Entity extends Pick<KeyHost, 'definition' | 'system' | 'alarms' | 'shardOf'> {
   readonly holdings: Holdings;
   processOf(key: string): unknown;
   start(key: string): unknown;
@@ -17,26 +17,30 @@ interface Entity extends Pick<KeyHost, 'definition' | 'system' | 'storage' | 'al
 
 export class SelfStarts {
   readonly #entity: Entity;
+  readonly #moves: Pick<Moves, 'counter'>;
   /** Counts the keys of a lost node that the running search finds. */
   #countRestart: ReturnType<Moves['counter']> | undefined;
   /** When a singleton may start again after a crash. */
   #restartMs = Number.NEGATIVE_INFINITY;
   #crashes = 0;
 
-  constructor(entity: Entity, search: AlarmSearch, moves: Pick<Moves, 'counter'>) {
-    const { name } = entity.definition;
+  constructor(entity: Entity, moves: Pick<Moves, 'counter'>) {
     this.#entity = entity;
-    if (entity.storage === undefined) return;
-    search.add(name, {
-      storage: entity.storage,
+    this.#moves = moves;
+  }
+
+  searcher(storage: Searcher['storage']): Searcher {
+    const entity = this.#entity;
+    return {
+      storage,
       owned: entity.holdings.owned,
       begins: (shards) => {
-        this.#countRestart = moves.counter(name, shards);
+        this.#countRestart = this.#moves.counter(entity.definition.name, shards);
       },
       found: (key) => this.#found(key),
       started: () => entity.alarms.started(),
       awaits: (key) => entity.alarms.awaits(key),
-    });
+    };
   }
 
   /** Does nothing for an entity with keys. */

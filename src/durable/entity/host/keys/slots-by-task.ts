@@ -1,7 +1,4 @@
-/**
- * Connects the slots of an entity's tasks (`slots.ts`) with the processes of its keys, and with the sends
- * from SQL that are held back until their jobs can get slots (`../../outbox/inbox-backlog.ts`).
- */
+/** Connects an entity's `slots.ts` with its keys, and with the sends from SQL that wait for slots. */
 import type { Progress } from '../../../../core/process/index.ts';
 import { type Envelope, ONLY_IF_STORED } from '../../../storage/formats/envelope.ts';
 import { receiptIdOf } from '../../outbox/delivery.ts';

@@ -8,9 +8,12 @@
  * little time left. These are refused shortly before their timeouts, so that a caller on another node also
  * learns that they have not run. A key whose calls are all gone never reaches the storage.
  *
- * A start has two *parts* (`start-limit.ts`): the open, and the first write. Each counts only while it waits
- * for the storage or the CPU. The user's code may wait for anything, also for another key in this queue.
- * Starts for alarms and moves do not come here: `../../key/pacer.ts` paces them.
+ * A *part* of a start (`start-limit.ts`) counts only while it waits for the storage or the CPU. The user's
+ * code may wait for anything, also for a key in this queue. `../../key/pacer.ts` paces alarms and moves.
+ *
+ * The router calls `start`, and after `waits` also `add`. `#sweep` sorts the waiting keys, and refuses late
+ * calls. `#admit` gives the turns: it lets the router send a key's messages, which calls `start` again at
+ * once. Each part must reach `ended`, or it keeps its share of the memory for good.
  */
 import type { TimerHandle } from '../../../../core/platform/clock.ts';
 import {
@@ -108,14 +111,15 @@ export class StartQueue {
   readonly #system: ProcessSystem;
   readonly #budget: KeyBudget;
   readonly #limit = new StartLimit();
-  /** An open is found by its process, a write by its promise. */
+  /** The oldest part comes first. An open is found by its process, a write by its promise. */
   readonly #running = new Map<object, RunningPart>();
   #runningBytes = 0;
   /** The part of that which the first writes of heavy keys take, and the deliveries that wait for those. */
   #heavyBytes = 0;
   readonly #delayed: (() => void)[] = [];
-  /** By the name of the entity. */
+  /** The weight of the next key, by entity. */
   readonly #expectedBytes = new Map<string, number>();
+  /** All waiting keys. `#order` and `#late` may lack those without a lease, and have some that have left. */
   readonly #waiting = new Map<HeldMessages, Waiting>();
   /** The key that has its turn, while the router sends its messages and none of them has started it. */
   #turn: Waiting | undefined;
@@ -141,7 +145,6 @@ export class StartQueue {
     return this.#waiting.size === 0;
   }
 
-  /** Starts a key for a message. After `waits`, the router must call `add`. */
   start(entity: StartingEntity, key: string): Process | 'waits' | undefined {
     const need = entity.needs(key);
     if (need === 'nothing') return entity.start(key);
@@ -270,6 +273,7 @@ export class StartQueue {
       if (!this.#hasTime(waiting, nowMs)) this.#late.push(waiting);
       else if (this.#giveTurn(waiting)) admitted += 1;
     }
+    // An idle storage also tries the keys that seem to be too late.
     while (running + admitted < IDLE && this.#hasMemory && this.#late.length > 0)
       if (this.#giveTurn(this.#late.pop()!)) admitted += 1;
     if (this.#waiting.size === 0) this.#setOrder([]);
@@ -278,6 +282,7 @@ export class StartQueue {
     if (admitted === PER_TURN || this.#refused.length > 0) this.#schedule();
   };
 
+  /** Counts the parts that hang (`HANGS_MS`). */
   #hanging(nowMs: number): number {
     const hangsMs = nowMs - Math.max(HANGS_MS, 4 * this.#limit.startMs);
     let count = 0;
@@ -321,6 +326,7 @@ export class StartQueue {
       if (need !== 'nothing') this.#dropLate(held, need, nowMs);
       if (need === 'nothing' || held.waiting.length === 0) this.#release(waiting);
       else if (need === 'lease') continue;
+      // If load is not the cause, waiting cannot help a key that is short of time.
       else if (isOnlySlow && this.#hasMemory && !this.#hasTime(waiting, nowMs)) this.#giveTurn(waiting);
       else {
         waiting.dueMs = dueMsOf(waiting);

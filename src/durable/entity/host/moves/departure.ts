@@ -1,7 +1,4 @@
-/**
- * The end of a host. A drain calls `leave`, which moves the keys to other hosts. Each stop then calls
- * `finish`, in which the remaining processes save and end.
- */
+/** The end of a host. A drain calls `leave` to move the keys. Each stop then calls `finish` for the rest. */
 
 import { CallTimeoutError } from '../../../../core/errors.ts';
 import { atMost } from '../../../../core/platform/wait.ts';
@@ -118,8 +115,7 @@ export class Departure {
   /** Called whenever the last key may have gone. */
   checkLeft(): void {
     if (this.#left === undefined) return;
-    // Keys that stay for lack of another host wait for their steps too. One may start meanwhile, and take
-    // them.
+    // Keys that stay for lack of another host wait for their steps too. One may start and take them.
     let isBusy = !this.#core.sendQueue.isEmpty || this.#hasSteps;
     for (const [name, { holdings, keys }] of this.#core.hosted) {
       const { owned, giving, given } = holdings;

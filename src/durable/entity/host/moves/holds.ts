@@ -3,8 +3,7 @@
  * stream, or fail a deferred call.
  *
  * A key that is held still takes calls, and may always owe some reply. So only the replies count that the key
- * owed when the move was first refused. Its process gives later replies while it leaves
- * (`../keys/leaving.ts`).
+ * owed when the move was first refused. Its process gives later replies in `../keys/leaving.ts`.
  */
 import type { KeyHost } from '../keys/key-host.ts';
 import type { KeyProcess } from '../keys/key-process.ts';

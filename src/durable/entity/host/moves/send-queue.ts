@@ -1,7 +1,4 @@
-/**
- * Sends many long messages to other nodes, no faster than these read. Otherwise the node would refuse some
- * (`limits.unsentBytes`).
- */
+/** Sends long messages no faster than other nodes read them, or `limits.unsentBytes` would refuse some. */
 export class SendQueue {
   readonly #drained: (node: string) => Promise<void>;
   readonly #waiting = new Map<string, (() => boolean)[]>();

@@ -137,15 +137,11 @@ export class StateHandoff {
   // ---- The new owner ----
 
   arrived(from: string, key: string, state: Envelope | undefined, isRepeated: boolean): void {
-    const { name } = this.#entity.definition;
-    const isExpected = this.#entity.keys.machines.get(key)?.expects(from) === true;
+    const { definition, keys } = this.#entity;
+    const { name } = definition;
+    const isExpected = keys.machines.get(key)?.expects(from) === true;
     this.#entity.step(key, { type: 'arrived', from, state });
-    if (
-      !isExpected &&
-      !isRepeated &&
-      state?.state !== undefined &&
-      this.#entity.keys.traits.storage === 'none'
-    )
+    if (!isExpected && !isRepeated && state?.state !== undefined && keys.traits.storage === 'none')
       this.#links.system.logger.report(
         'STATE_DROPPED_AFTER_PARTITION',
         `${fullKey(name, key)} ran on two nodes while they were not connected, and one state is dropped. To keep both, give ${name} the option merge`,

@@ -162,8 +162,7 @@ export class HostedSteps implements StepHost {
 
   #checkPaused(): void {
     const links = this.#links;
-    // If the only host stops, no other step could use a permit, and the limiter would offer it to each
-    // waiter.
+    // If the only host stops, no other step could use a permit, and each waiter would get an offer.
     const keepsPermits = this.isDraining && !links.hasOtherHosts() && !links.isAnyKeyAwaited();
     const nowMs = links.clock.nowMs();
     let hasChance = false;

@@ -25,10 +25,7 @@ export class Transfers {
     this.#scan = scan;
   }
 
-  /**
-   * Gives shards to other hosts. Calls to the keys of these shards wait until those hosts have answered.
-   * Returns false if all shards stay here.
-   */
+  /** Calls to the shards' keys wait until the other hosts have answered. Returns false if all shards stay. */
   async give(all: readonly Give[]): Promise<boolean> {
     const unheld = this.#withoutHeld(all);
     // A step may have begun during the wait.

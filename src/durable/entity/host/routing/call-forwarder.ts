@@ -234,10 +234,7 @@ class CallForwarder implements Behaviour {
   #warnOfDrop(cause: string, to: EntityAddress, why: string): void {
     const { name } = this.#definition;
     const line = `${name} has dropped a cast, because ${why}`;
-    this.#system.logger.report('MESSAGE_DROPPED', line, {
-      key: fullKey(to.entity, to.key),
-      per: cause,
-    });
+    this.#system.logger.report('MESSAGE_DROPPED', line, { key: fullKey(to.entity, to.key), per: cause });
   }
 
   /** Returns undefined if `content` has no key, or a key that is no text. */

@@ -24,10 +24,7 @@ export class KeyQueue {
   waiting: Held[] = [];
   /** Earlier calls that the previous owner has not answered yet. */
   inFlight: Set<PendingCall> = NONE;
-  /**
-   * The nodes that have refused calls to this key. Such a node refuses all calls from here until it gets the
-   * message `SENDS_AGAIN`.
-   */
+  /** These nodes have refused a call to this key, and refuse all of ours until they get `SENDS_AGAIN`. */
   refusedBy: Set<string> = NONE;
   /** Set while the key is in the start queue of this node (`../keys/start-queue.ts`). */
   awaitsStart = false;

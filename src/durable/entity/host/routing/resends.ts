@@ -32,19 +32,17 @@ import { isLeaveReason } from '../keys/leaving.ts';
 import { type KeyQueue, queueOf } from './key-queue.ts';
 import { OpenCalls } from './open-calls.ts';
 
+type Dispatcher = Pick<AddressRouter, 'dispatch' | 'settled'>;
+
 export class Resends {
   readonly open: OpenCalls;
   readonly #core: HostCore;
   readonly #system: ProcessSystem;
-  readonly #router: Pick<AddressRouter, 'dispatch' | 'settled'>;
+  readonly #router: Dispatcher;
   readonly #queues: Map<string, KeyQueue>;
   #watch: TimerHandle | undefined;
 
-  constructor(
-    core: HostCore,
-    router: Pick<AddressRouter, 'dispatch' | 'settled'>,
-    queues: Map<string, KeyQueue>,
-  ) {
+  constructor(core: HostCore, router: Dispatcher, queues: Map<string, KeyQueue>) {
     this.open = new OpenCalls(core.system);
     this.#core = core;
     this.#system = core.system;

@@ -431,10 +431,8 @@ export class Router implements AddressRouter {
 
   stop(): void {
     this.#resends.stop();
-    const lost = [...this.#queues.values()].flatMap(({ waiting }) =>
-      waiting.filter(({ call }) => !call),
-    ).length;
-    const line = `at least ${lost} casts and messages to entities are lost, because they still wait for their keys. Give stop() a longer drain time`;
-    if (lost > 0) this.#system.logger.report('MESSAGES_LOST_AT_SHUTDOWN', line);
+    const lost = [...this.#queues.values()].flatMap(({ waiting }) => waiting.filter(({ call }) => !call));
+    const line = `at least ${lost.length} casts and messages to entities are lost, because they still wait for their keys. Give stop() a longer drain time`;
+    if (lost.length > 0) this.#system.logger.report('MESSAGES_LOST_AT_SHUTDOWN', line);
   }
 }

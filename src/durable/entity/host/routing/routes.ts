@@ -8,7 +8,7 @@ import type { TableData } from '../../placement/reports.ts';
 /** A table is large, and after a crash, messages wait on all nodes at once. */
 const DOUBT_MS = 10_000;
 
-/** Each number in `owners` is a position in `hosts`, or -1. */
+/** As in `TableData`. */
 type OfEntity = { readonly hosts: string[]; readonly owners: number[] };
 
 export class Routes {
@@ -129,10 +129,7 @@ export class Routes {
     return { version: this.version, entities: Object.fromEntries(this.#entities) };
   }
 
-  /**
-   * Called when `owner` leaves. It has sent this table, which names the new owners. Returns whether it has
-   * given all its shards away.
-   */
+  /** Takes the new owners from the table of `owner`, which leaves. Returns whether it has no shards left. */
   replace(owner: string, { entities }: TableData): boolean {
     const keepsShards = Object.values(entities).some(({ hosts, owners }) =>
       owners.some((one) => hosts[one] === owner),

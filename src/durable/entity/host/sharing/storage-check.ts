@@ -14,6 +14,9 @@
  *
  * **Rounds.** A host can suspend a storage that it cannot prove (`storage-hold.ts`). It then counts, and is
  * counted, like a host without those entities. When it uses the storage again, a new round of proofs begins.
+ *
+ * Each heartbeat comes to `heard`, and each answer to `#inquire`. Both call `review`, which takes a proof one
+ * question further, and may run at any time. End each change of a verdict with `storageHold.judge()`.
  */
 
 import { messageOf } from '../../../../core/errors.ts';
@@ -26,7 +29,6 @@ import { MARK_MS, type MarkCore, type MarkOperation, type StorageMarks } from '.
 import type { Kept, StorageNews, Verdict } from './storage-news.ts';
 import type { StorageStamps } from './storage-stamps.ts';
 
-/** What the check needs of `../core.ts`. */
 export interface CheckCore extends MarkCore {
   readonly peers: Peers;
   readonly marks: StorageMarks;
@@ -53,7 +55,7 @@ export interface Proof {
   /** See `StorageNews.round`. */
   round: number;
   verdict: Verdict;
-  /** A refusal is tested again if it rests on a stamp, or on a starting third node, which may stop. */
+  /** Unless set, `review` tests again: a refusal may rest on a stamp, or on a starting node that may stop. */
   isFinal: boolean;
   /** The questions that are under way. */
   readonly asked: Set<string>;
@@ -76,9 +78,11 @@ export const ADVICE =
   'Give all nodes one storage: postgres() on several machines, local() with the same absolute path on one machine, ' +
   'or in a test the same memory() object. If the nodes belong to different clusters, give each cluster its own BEAMISH_COOKIE';
 
+/** The storages for which a host answers. `ownOf` leaves out those of the hosts that it counts. */
 export const keptBy = ({ beat }: Proof): readonly Kept[] => beat?.storages?.kept ?? [];
 export const ownOf = (proof: Proof): Kept[] => keptBy(proof).filter(({ node }) => node === proof.node);
 
+/** What `judge` says about the host in its heartbeats. A verdict on another round counts as open. */
 function verdictOn(host: Pick<Proof, 'node' | 'creation' | 'round'>, judge: Proof): Verdict | undefined {
   const { verdicts = [] } = judge.beat?.storages ?? {};
   const found = verdicts.find(([node, creation]) => node === host.node && creation === host.creation);
@@ -150,7 +154,7 @@ export class StorageCheck {
     return [...byStorage.values()];
   }
 
-  /** @param isDirect - whether a witness must host the entity itself */
+  /** By entity. This node comes first, then hosts that are not starting. `isDirect`: it hosts the entity. */
   #witnesses(isDirect: boolean): Map<string, Witness> {
     const counted = this.hosts('counted');
     const isSuspended = ({ entities }: Kept): boolean => this.#core.storageHold.isSuspended(entities[0]!);
@@ -240,27 +244,14 @@ export class StorageCheck {
     const refusesUs = this.verdictOf(proof) === 'refused';
     if (refusesUs && proof.verdict === 'counted') proof.isFinal = false;
     if (proof.isFinal) return;
-    const { system, upkeep } = this.#core;
+    const { system } = this.#core;
     const witnesses = this.#witnesses(false);
     const vouchers = this.hosts('counted').filter((one) => !refusesUs && verdictOn(proof, one) === 'counted');
     const vouched = new Set(vouchers.flatMap(ownOf).flatMap(({ entities }) => entities));
     for (const theirs of keptBy(proof)) {
       if (theirs.node === system.node || this.verdict(theirs.node) === 'counted') continue;
-      for (const entity of theirs.entities.filter((one) => !vouched.has(one))) {
-        const witness = witnesses.get(entity);
-        if (witness === undefined) {
-          if (this.#hasStamp(proof, entity, theirs)) continue;
-          return;
-        }
-        const question = questionOf(entity, witness.kept, theirs);
-        const isShared = proof.answers.get(question);
-        if (isShared) continue;
-        if (isShared === false) this.#refuse(proof, entity, witness.kept, theirs);
-        else this.#inquire(proof, question, () => this.#compare(proof, witness, theirs));
-        if (witness.via === system.node && proof.compared?.entity !== entity)
-          proof.compared = { entity, sinceMs: upkeep.nowMs() };
-        return;
-      }
+      for (const entity of theirs.entities)
+        if (!vouched.has(entity) && !this.#proves(proof, entity, theirs, witnesses.get(entity))) return;
     }
     proof.verdict = 'counted';
     proof.isFinal = true;
@@ -270,6 +261,19 @@ export class StorageCheck {
     const heard = this.hosts();
     for (const other of this.#proofs.values())
       if (other.verdict === 'counted' && !heard.includes(other)) this.#proofs.delete(other.node);
+  }
+
+  /** Whether the storage is known to be the right one. If not, this asks a question, or refuses the host. */
+  #proves(proof: Proof, entity: string, theirs: Kept, witness: Witness | undefined): boolean {
+    if (witness === undefined) return this.#hasStamp(proof, entity, theirs);
+    const question = questionOf(entity, witness.kept, theirs);
+    const isShared = proof.answers.get(question);
+    if (isShared) return true;
+    if (isShared === false) this.#refuse(proof, entity, witness.kept, theirs);
+    else this.#inquire(proof, question, () => this.#compare(proof, witness, theirs));
+    if (witness.via === this.#core.system.node && proof.compared?.entity !== entity)
+      proof.compared = { entity, sinceMs: this.#core.upkeep.nowMs() };
+    return false;
   }
 
   /** Asks the host for the last stamp. Without it, the host is refused until a witness returns. */

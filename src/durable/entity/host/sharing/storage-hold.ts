@@ -11,6 +11,9 @@
  * *wait*: they get no shards, and calls to them do not leave this node. When the storage answers, the proofs
  * begin anew, and their end releases these entities. If the storage is the wrong one, and the node has run
  * other keys meanwhile, it does not stop: it suspends the storage for good.
+ *
+ * `judge` works out what is held back, and tells the machine. It must change no proof, because the check
+ * calls it. Only `tick` suspends a storage, probes it, or stops the node.
  */
 
 import { ExitError } from '../../../../core/errors.ts';
@@ -21,7 +24,6 @@ import type { HostMachine } from '../../placement/host-machine.ts';
 import { ADVICE, type CheckCore, keptBy, ownOf, type Proof, type StorageCheck } from './storage-check.ts';
 import type { Kept } from './storage-news.ts';
 
-/** What the hold needs of `../core.ts`. */
 interface Core extends Omit<CheckCore, 'storageHold'> {
   readonly machine: HostMachine;
   readonly storageCheck: StorageCheck;
@@ -49,7 +51,7 @@ export class StorageHold {
   readonly #startedMs: number;
   /** By entity. */
   readonly #suspended = new Map<string, Suspension>();
-  /** The entities that have been suspended, and are not released yet. */
+  /** The entities of `#suspended`, and those whose storage is back while their new proofs are open. */
   readonly #waiting = new Set<string>();
   /** Why a starting node takes no keys, or why entities wait that are not suspended, as a clause. */
   #why: string | undefined;
@@ -103,14 +105,16 @@ export class StorageHold {
     return isStored && !this.isSuspended(entity) && (this.isStarting || this.waits(entity));
   }
 
-  get #hasStorage(): boolean {
+  readonly #hasAtStake = ({ entities }: Kept): boolean => entities.some((entity) => this.#isAtStake(entity));
+
+  get #isAnyAtStake(): boolean {
     return [...this.#core.hosted.keys()].some((entity) => this.#isAtStake(entity));
   }
 
-  /** Whether this node keeps entities in a storage, and no counted host has one of them. */
+  /** Whether entities are at stake, and no counted host has one of them. */
   get #isAlone(): boolean {
-    const isCommon = ({ entities }: Kept): boolean => entities.some((entity) => this.#isAtStake(entity));
-    return this.#hasStorage && !this.#core.storageCheck.hosts('counted').flatMap(ownOf).some(isCommon);
+    const { storageCheck } = this.#core;
+    return this.#isAnyAtStake && !storageCheck.hosts('counted').flatMap(ownOf).some(this.#hasAtStake);
   }
 
   /** Decides what is held back. Call this when a peer has changed. */
@@ -121,6 +125,7 @@ export class StorageHold {
     const nowMs = core.system.clock.nowMs();
     const hasShards = this.#waiting.size === 0 && hosted.some(({ holdings }) => holdings.owned.size > 0);
     const ownsSinceMs = this.#ownsSinceMs ?? nowMs;
+    // Keep this order: the reason depends on `isStarting`, and what is held back depends on both.
     this.isStarting &&= !hosted.some(({ hasRunKey }) => hasRunKey) && nowMs - ownsSinceMs < STARTING_MS;
     this.#why = this.#isUnproven ? (this.#whyUndecided() ?? this.#whyApart) : undefined;
     const owns = hasShards && this.#why === undefined;
@@ -146,21 +151,21 @@ export class StorageHold {
     const { machine, upkeep, storageCheck } = this.#core;
     const open = this.#awaitedProof();
     if (open !== undefined) return whyOpen(open);
-    if (!this.#hasStorage) return undefined;
+    if (!this.#isAnyAtStake) return undefined;
     const unheard = machine.contacts.peers
       .awaitedTakers(upkeep.nowMs())
       .find((node) => !storageCheck.hasHeard(node));
     return unheard && `${unheard} has not yet said which storage it uses`;
   }
 
+  /** Set if this node reaches only hosts of another storage. */
   get #whyApart(): string | undefined {
     return this.#isUnproven && this.#isAlone ? this.#rivals()[0]?.obstacle : undefined;
   }
 
   /** The refused hosts that have an entity of this node in another storage. */
   #rivals(): Proof[] {
-    const isOurs = ({ entities }: Kept): boolean => entities.some((entity) => this.#isAtStake(entity));
-    return this.#core.storageCheck.hosts('refused').filter((proof) => keptBy(proof).some(isOurs));
+    return this.#core.storageCheck.hosts('refused').filter((proof) => keptBy(proof).some(this.#hasAtStake));
   }
 
   /** Called once a second. */
@@ -169,7 +174,7 @@ export class StorageHold {
     for (const suspension of new Set(this.#suspended.values())) this.#probe(suspension);
     if (this.#whyApart === undefined) this.#suspendStuck(nowMs);
     if (!this.isAnyHeldBack) return;
-    if (this.#mustStop(nowMs)) this.#stop();
+    if (this.#mustGiveUp(nowMs)) this.#giveUp();
     else if (nowMs - this.#heldBackMs > LOST_MS) this.#reportHeldBack();
   }
 
@@ -255,7 +260,7 @@ export class StorageHold {
 
   // ---- The wrong storage ----
 
-  #mustStop(nowMs: number): boolean {
+  #mustGiveUp(nowMs: number): boolean {
     const { system, machine, options, storageCheck } = this.#core;
     if (this.#whyApart === undefined || this.#whyUndecided() !== undefined || machine.isLeaving) return false;
     // The other host gets time to log its error too, and a host of our storage gets time to connect.
@@ -265,6 +270,7 @@ export class StorageHold {
       machine.contacts.peers.isAnyAwaited(nowMs) ||
       options.missing().some(({ isAlive }) => isAlive);
     if (mayChange && nowMs - this.#heldBackMs < LOST_MS) return false;
+    // This node yields to a host that is not alone, or has started earlier. In a tie, the smaller name stays.
     return refused.some(({ node, beat, isFinal }) => {
       const { aloneSinceMs = Number.NEGATIVE_INFINITY } = beat!.storages ?? {};
       return (
@@ -273,7 +279,8 @@ export class StorageHold {
     });
   }
 
-  #stop(): void {
+  /** A node that is no longer starting only gives up the wrong storage. */
+  #giveUp(): void {
     const { system, options } = this.#core;
     const why = this.#whyApart!;
     if (!this.isStarting) {

@@ -1,7 +1,4 @@
-/**
- * Asks one storage for the alarms of the next minute, for all entities of a host that use it: once a minute,
- * and when the host gets shards.
- */
+/** Asks one storage for its entities' alarms of the next minute: once a minute, and for each new shard. */
 import { messageOf } from '../../../../core/errors.ts';
 import { queueMicrotask } from '../../../../core/platform/microtasks.ts';
 import type { ProcessSystem } from '../../../../core/process/index.ts';

@@ -1,7 +1,4 @@
-/**
- * Says why a host with an arbiter runs no keys, for the log, the readiness probe and the errors of calls. It
- * decides nothing.
- */
+/** Says why a host with an arbiter runs no keys, for logs, readiness and errors. It decides nothing. */
 import type { Clock } from '../../../../core/platform/clock.ts';
 import type { ProcessSystem } from '../../../../core/process/index.ts';
 import { ABSENT_MS, type Renewed } from '../../../storage/contract/arbiter.ts';

@@ -71,7 +71,6 @@ export class Storages {
     this.#arbitrate = arbitrate;
   }
 
-  /** Wraps the storage of an entity. */
   attach(given: Storage | undefined, merge: Merge | undefined, ofEntity: EntityWatchers): Attached {
     const { system, copies, peers, budget, options } = this.#host;
     const { arbiter, health, onDisk, onNode, prepare } = abilitiesOf(given);

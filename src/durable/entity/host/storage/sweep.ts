@@ -53,9 +53,7 @@ export class Sweep implements SweepingHost {
   #pass: Promise<void> | undefined;
   #releasing: Promise<void> | undefined;
 
-  /**
-   * @param isArbiter - then its server may crash and lose a new row, and the lease keeps stale writers out
-   */
+  /** `isArbiter`: then its server may crash and lose a new row, and the lease keeps stale writers out. */
   constructor(system: ProcessSystem, peers: Peers, sweeper: Sweeper, isArbiter: boolean) {
     this.#system = system;
     this.#peers = peers;

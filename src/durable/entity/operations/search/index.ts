@@ -187,7 +187,7 @@ export class Search {
   }
 
   taskCounts(entity: string): Promise<Counted> {
-    return this.#counter.count(entity);
+    return this.#counter.count(entity, (name) => this.definitionOf(name));
   }
 
   /** Returns the last run of each task of a key, with only the steps that are in its head. */

@@ -4,6 +4,7 @@ import { atMost } from '../../../../core/platform/wait.ts';
 import { indexOf } from '../../../storage/contract/abilities.ts';
 import type { Envelope } from '../../../storage/formats/envelope.ts';
 import { classOf, type TaskClass, taskTerm } from '../../../storage/formats/task-terms.ts';
+import type { Definition } from '../../key/definition.ts';
 import type { Host } from '../host.ts';
 import type { Counts } from '../work.ts';
 import type { Lister } from './lister.ts';
@@ -60,13 +61,11 @@ export class TaskCounter {
     this.#lister = lister;
   }
 
-  /** Call this only for an entity that this node hosts. */
-  async count(entity: string): Promise<Counted> {
+  async count(entity: string, definitionOf: (entity: string) => Definition): Promise<Counted> {
     const counts: Counts = { running: 0, waiting: 0, stuck: 0 };
-    if (this.#host.hosted.get(entity)!.definition.options.state === undefined) return { counts };
+    if (definitionOf(entity).options.state === undefined) return { counts };
     const { clock } = this.#host.system;
-    const counting = this.#countings.get(entity) ?? {};
-    this.#countings.set(entity, counting);
+    const counting = this.#countings.getOrInsert(entity, {});
     const { kept } = counting;
     const { owned } = this.#host.hosted.get(entity)!.holdings;
     const startMs = clock.nowMs();

@@ -170,10 +170,7 @@ export class Access {
       await (await openFieldRecord(this.#given, entity, clock)).replace(text);
   }
 
-  /**
-   * Marks the entities during the work, which may add to `lacking`. If the work fails, all marks stay, and
-   * otherwise those of `lacking`.
-   */
+  /** Marks the entities during the work, which may add to `lacking`. Those marks stay, or all if it fails. */
   async whileMarked(lacking: ReadonlySet<string>, work: () => Promise<void>): Promise<void> {
     const keeper = keeperOfMarks(this.#given);
     const mark = (entities: readonly string[], isSet: boolean): Promise<void> =>
