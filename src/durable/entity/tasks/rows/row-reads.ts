@@ -1,7 +1,7 @@
 /**
- * The rows that one run, or one attempt of a step, has read, and which of them have changed since. `row-
- * guard.ts` reports the reads and changes, and refuses a write whose read has a `since`. This file does no
- * I/O. Make each change through `add`: the next process restores this object from that log.
+ * The rows that one run, or one attempt of a step, has read, and which of them have changed since.
+ * `row-guard.ts` reports the reads and changes, and refuses a write whose read has a `since`. This file does
+ * no I/O. Make each change through `add`: the next process restores this object from that log.
  *
  * A read is a `get`, which has a `key` and `gets`, or a *listing* of a range. A listed row that changes gets
  * an entry with a `key` but without `gets`. The newest `get` of a row counts, or else the newest listing that
