@@ -133,7 +133,10 @@ export class SendBuffer {
     return this.#bulkBytes > 0 && !this.#isFull && !this.#isClosed && this.#pauseTimer === undefined;
   }
 
-  /** Returns false above `limits.highWaterBytes` of unsent bytes. `drained` is called when they are fewer. */
+  /**
+   * Returns false if more than `limits.highWaterBytes` are unsent. `drained` is called when fewer bytes are
+   * unsent again.
+   */
   wrote(): boolean {
     if (this.#isClosed) {
       this.#clearWriter();

@@ -34,8 +34,9 @@ export interface SignalSink {
    */
   sendTraced?(from: Pid, to: Pid | RemoteName, message: unknown, trace: string): boolean;
   /**
-   * Resolves when less than `limits.highWaterBytes` is unsent, or the connection is gone. Rejects with the
-   * reason of the first aborted signal. Absent if `send` never returns false because of unsent bytes.
+   * Resolves when fewer than `limits.highWaterBytes` bytes are unsent, or the connection is gone. Rejects
+   * with the reason of the signal that is aborted first. Absent if `send` never returns false because of
+   * unsent bytes.
    */
   drained?(node: string, signal: AbortSignal, other: AbortSignal | undefined): Promise<void>;
   /** Whether that node is connected and accepts messages to aliases. Absent if no node does. */
