@@ -2,9 +2,8 @@
  * Handles the messages of one actor. It understands two forms of a call:
  *
  * - `PendingCall` and `Cast` from processes of this node
- * - the tuples of gen_server, Erlang's module for processes that answer calls:
- *   `{'$gen_call', {Pid, Tag}, Request}`, answered with `{Tag, Result}`, and `{'$gen_cast', Request}`. The
- *   request is the name of a method, or a tuple of the name and the arguments.
+ * - the tuples of gen_server: `{'$gen_call', {Pid, Tag}, Request}`, answered with `{Tag, Result}`, and
+ *   `{'$gen_cast', Request}`. The request is the name of a method, or a tuple of the name and the arguments.
  *
  * A call of an unknown method fails for its caller with `undef`; the actor goes on, as it does after a
  * `ReplyError`. This file decides what a caller gets, and `replies.ts` delivers it.
@@ -84,10 +83,7 @@ class Hooks {
   onExit: ((exit: Exit) => unknown) | undefined = undefined;
   readonly onStop: ((reason: unknown) => unknown)[] = [];
   onGetState: (() => unknown) | undefined = undefined;
-  /**
-   * Returns what an entity saves. Without `onGetState`, tools show the same value as the state of its
-   * process.
-   */
+  /** Returns what an entity saves. Without `onGetState`, tools show the same value as its process's state. */
   onSave: (() => unknown) | undefined = undefined;
   onReplaceState: ((state: unknown) => void) | undefined = undefined;
   signals: CallSignals | undefined = undefined;
@@ -194,8 +190,7 @@ export class ActorBehaviour implements Behaviour {
   }
 
   #dispatch(message: unknown): unknown {
-    // The order of these checks matters for speed: `instanceof` is a noticeable part of the cost of a small
-    // message.
+    // The order of these checks matters: `instanceof` is a noticeable part of the cost of a small message.
     if (message instanceof Tuple) {
       const { elements } = message;
       if (elements[0] === GEN_CALL && elements.length === 3) return this.#handleGenCall(message);

@@ -30,10 +30,7 @@ export const RESTARTING = atom('restarting');
 const FIRST_PAUSE_MS = 100;
 /** The longest pause of an isolated child, unless the supervisor has `maxBackoff`. */
 const ISOLATED_PAUSE_MS = 10_000;
-/**
- * The first element of the message that ends the pause before a restart. The second one is the number of the
- * pause.
- */
+/** The message that ends the pause before a restart has this element, and then the number of the pause. */
 const RESTART_DUE = atom('$restart_due');
 
 /** The message that a process has lost the global name of a child, or that a late registration has ended. */
@@ -283,8 +280,7 @@ export class Supervision {
       child.readyMs = system.clock.nowMs();
     }
     if (this.#ending === undefined) return failure;
-    // The supervisor must end. The child's setup may still have succeeded, so wait until the child has ended
-    // too.
+    // The supervisor must end. The child's setup may still have succeeded, so wait until the child ends too.
     await this.#ending;
     return { reason: SHUTDOWN };
   }

@@ -47,10 +47,7 @@ const NOTHING = new Uint8Array(0);
 /** The most that Node.js reads from an accepted socket at once. */
 export const FULL_READ_BYTES = 64 * 1024;
 
-/**
- * TLS data begins with its type and its major version. A peer that speaks TLS first sends one of these two
- * types.
- */
+/** TLS data begins with its type and major version. A peer that speaks TLS first sends one of these types. */
 const TLS_HANDSHAKE = 0x16;
 const TLS_ALERT = 0x15;
 const TLS_MAJOR = 3;
@@ -59,10 +56,7 @@ const TLS_MAJOR = 3;
 export interface ConnectionOwner {
   /** Called when the handshake has begun. */
   opened(connection: Connection): void;
-  /**
-   * Called when both sides have proven the cookie. The owner must call `attach`, `close` or `holdUntil`
-   * before it returns.
-   */
+  /** The cookie is proven. The owner must call `attach`, `close` or `holdUntil` before it returns. */
   up(connection: Connection): void;
   drained(connection: Connection): void;
   /** Called for each read of `FULL_READ_BYTES` that has taken new memory. */
@@ -95,10 +89,7 @@ export class Connection {
   #ended = false;
   #isHeld = false;
   #peerClosed = false;
-  /**
-   * How many bytes were queued after the last frame, if these were more than `limits.highWaterBytes`.
-   * Otherwise 0.
-   */
+  /** The bytes queued after the last frame, if these were more than `limits.highWaterBytes`. Otherwise 0. */
   #queuedBytes = 0;
   /** The size of a queued frame, if this frame alone is longer than `limits.unsentBytes`. Otherwise 0. */
   #longFrameBytes = 0;
@@ -410,10 +401,7 @@ export class Connection {
     });
   }
 
-  /**
-   * Stops reading until a promise resolves. Received bytes are kept. If the promise rejects, the connection
-   * is closed.
-   */
+  /** Stops reading until a promise resolves, and keeps received bytes. A rejection closes the connection. */
   holdUntil(ready: Promise<unknown>): void {
     this.#isHeld = true;
     this.#stream.pause();

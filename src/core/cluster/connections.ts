@@ -32,17 +32,11 @@ import { WaitingSignals, type WriteSignal } from './waiting-signals.ts';
 const WAIT_FOR_OLD_MS = 500;
 
 interface ConnectionsOwner {
-  /**
-   * Called when a node is connected. Before it returns, the owner must attach an object that handles received
-   * messages.
-   */
+  /** Called when a node is connected. Before it returns, the owner must attach a `ControlSink`. */
   nodeUp(connection: Connection): void;
   /** Called exactly once for each `nodeUp`. */
   nodeDown(connection: Connection, reason: string): void;
-  /**
-   * Called when an attempt to connect has failed. Signals that waited for the node are dropped. `connect`
-   * throws the same `error`.
-   */
+  /** An attempt to connect has failed. Waiting signals are dropped. `connect` throws `error` too. */
   unreachable(nodeName: string, error: Error): void;
   /**
    * Called when one of two nodes that are not connected has dismissed the other.
@@ -196,10 +190,7 @@ export class Connections {
     this.#step(peer, { type: 'connect' });
   }
 
-  /**
-   * Connects to a node that chooses a name for this node. The connection is used when the promise of `named`
-   * has settled.
-   */
+  /** Connects to a node that chooses this node's name. The connection is used when `named` has settled. */
   async connectNameless(nodeName: string, named: (given: GivenName) => Promise<void>): Promise<void> {
     const { settings } = this.#options;
     const flags = (settings.flags & ~DistFlag.PUBLISHED) | DistFlag.NAME_ME;

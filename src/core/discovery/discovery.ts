@@ -26,10 +26,7 @@ import { SupervisedStrategy } from './supervised-strategy.ts';
 
 interface DiscoveryOptions {
   readonly self: SelfNode;
-  /**
-   * Strategies by name. A strategy without functions of its own uses the node's `connect`, `connected` and
-   * `disconnect`.
-   */
+  /** Strategies by name. The node's `connect`, `connected` and `disconnect` serve those that have none. */
   readonly topologies: Readonly<Record<string, Strategy | Topology>>;
   readonly env: Env;
   readonly telemetry: Telemetry;
@@ -376,10 +373,7 @@ export class Discovery {
     }
   }
 
-  /**
-   * Waits for the next turn of the event loop, so that the strategy can first report the other names that it
-   * has found.
-   */
+  /** Waits for the next turn of the event loop, so that the strategy can first report its other names. */
   #connectSoon(): void {
     if (this.#isSoon) return;
     this.#isSoon = true;
@@ -508,10 +502,7 @@ export class Discovery {
   }
 }
 
-/**
- * How many ignored nodes are remembered. The number is limited because anybody on the network can send
- * datagrams with any name.
- */
+/** How many ignored nodes are remembered. Anybody on the network can send datagrams with any name. */
 const MAX_IGNORED = 20;
 /** A node that no strategy has found for so long has probably ended. */
 const GONE_MS = 30_000;

@@ -2,21 +2,17 @@
  * The side of the caller: calls (requests with an answer) and casts (requests without one). `answers.ts` is
  * the side of the called process.
  *
- * A request is `{method, ...args}`, or any other term. `begin` finds the target, makes a `PendingCall`, and
- * starts its timeout. The `PendingCall` has the promise that the caller awaits. Then the call goes to its
- * target in one of three ways:
+ * A request is `{method, ...args}`, or any other term. A call goes to its target in one of three ways:
  *
  * - To a process of this node: the `PendingCall` itself is the message in the mailbox.
- * - To another node: `transmit` sends a term in the form of gen_server, Erlang's module for processes that
- *   answer calls: `{'$gen_call', {Pid, Ref}, Request}`. We also monitor the target, so that its node tells us
- *   when the target ends.
+ * - To another node: `transmit` sends a term of gen_server, `{'$gen_call', {Pid, Ref}, Request}`. We also
+ *   monitor the target, so that its node tells us when the target ends.
  * - To a routed address: the `AddressRouter` finds the process, and goes on in one of the first two ways.
  *
  * On a starting node, a call to an unknown global name first waits for the names of the cluster.
  *
- * From another node, the answer is `{Ref, Reply}`. Even a late answer never reaches a mailbox, because `Ref`
- * shows that it belongs to a call. Between two Beamish nodes, the control message CALL replaces the monitor
- * and the request, and REPLY replaces the answer and the removal of the monitor.
+ * From another node, the answer is `{Ref, Reply}`. Between two Beamish nodes, the control message CALL
+ * replaces the monitor and the request, and REPLY replaces the answer and the removal of the monitor.
  */
 import { BeamishError, ExitError, ofCall } from '../errors.ts';
 import { activeContext, type CallContext, inContext, toHeader } from '../platform/call-context.ts';
@@ -352,8 +348,7 @@ export class Calls {
     const { elements } = message;
     if (elements.length !== 2) return false;
     const tag = elements[0];
-    // Fast path: most tuples of two elements start with an atom, and an `instanceof` that fails is slower
-    // than one that succeeds.
+    // Fast path: most pairs start with an atom, and a failing `instanceof` is slower than a successful one.
     if (tag instanceof Atom) return false;
     const ref = tag instanceof Ref ? tag : tag instanceof ImproperList ? tag.tail : undefined;
     if (!(ref instanceof Ref)) return false;
@@ -376,10 +371,7 @@ export class Calls {
     else this.#system.answers.answer(call, value);
   }
 
-  /**
-   * Gives the caller its answer. For the handle of a stream, that is a reader, and for that of a run, its
-   * result.
-   */
+  /** Gives the caller its answer: for the handle of a stream a reader, and for that of a run its result. */
   resolve(call: PendingCall, value: unknown): void {
     if (!isHandle(value)) this.pending.resolve(call, value);
     else if (call.settled) return;

@@ -1,6 +1,4 @@
-/**
- * Calls that wait for their answer, their timeout, or the end of their caller. `calls.ts` sends the calls.
- */
+/** Calls that wait for their answer, their timeout, or the end of their caller. `calls.ts` sends them. */
 
 import { recognise } from '../copies.ts';
 import { type BeamishError, CallTimeoutError, ofCall } from '../errors.ts';
@@ -22,7 +20,6 @@ import type { PlainCallOptions } from './options.ts';
 import type { Deadline } from './overload.ts';
 import type { Process } from './process.ts';
 
-/** The code that has made a call. */
 export interface CallOrigin {
   readonly pid: Pid;
   /** True while a step or a stream runs. A drain waits for that code, and so lets it make calls. */
@@ -39,18 +36,13 @@ export interface Caller {
 
 export type CallFailure = 'exited' | 'refused' | 'unreachable';
 
-/**
- * A call without an answer yet. In the mailbox of a process on this node, this object is also the message.
- */
+/** A call without an answer yet. In the mailbox of a local process, this object is also the message. */
 export class PendingCall {
   readonly promise: Promise<unknown>;
   resolve!: (value: unknown) => void;
   reject!: (error: unknown) => void;
   readonly caller: Caller;
-  /**
-   * The process, or its address on another node. If a router finds the process, this changes each time that
-   * the process moves.
-   */
+  /** The process, or its address on another node. For a routed address, it changes with each move. */
   target: Process | Pid | At | RoutedAddress | Global;
   /** The global name by which the caller has addressed the process. */
   global: Global | undefined = undefined;
@@ -61,22 +53,16 @@ export class PendingCall {
   /** The request, if `method` is undefined. */
   readonly request: unknown;
   /**
-   * The process whose code has made this call, even if that code has called `node` and not `self`. It gets an
-   * unhandled rejection of the call. Without `asyncContext`, it is unknown if the code has called `node`
-   * after an `await`.
+   * The process whose code has made this call, even through `node`. It gets an unhandled rejection of the
+   * call. Without `asyncContext`, it is unknown if `node` is called after an `await`.
    */
   readonly owner: RejectionOwner | undefined;
   /** The number in the call's reference, and so in the answer. 0 while the call has no reference. */
   number = 0;
   settled = false;
-  /**
-   * The address for which a router has found the target. Undefined if the caller has named the process
-   * itself.
-   */
+  /** The address for which a router found the target. Undefined if the caller named the process itself. */
   routed: RoutedAddress | undefined = undefined;
-  /**
-   * The place of this call among all messages of the router. It stays the same when the call is sent again.
-   */
+  /** This call's place among all messages of the router. It stays the same when the call is sent again. */
   order = 0;
   trace: TraceContext | undefined = undefined;
   context: CallContext | undefined = undefined;
@@ -96,10 +82,7 @@ export class PendingCall {
   /** Whether we monitor the target. Only used for targets on other nodes. */
   monitors = true;
   timeoutMs = -1;
-  /**
-   * When the timeout ends the call. Without a timeout: when the call began, or 0 if durations are not
-   * measured.
-   */
+  /** When the timeout ends the call. Without a timeout: when the call began, or 0 if nothing measures it. */
   deadlineMs = 0;
   /** Set while this node measures the call for the process that has it: see `method-meter.ts`. */
   timing: CallTiming | undefined = undefined;
@@ -307,7 +290,6 @@ export interface TaskEvent {
 interface LateTexts {
   /** Called once or more, shortly before the time of the call is up. */
   ask(call: PendingCall): void;
-  /** Returns the text of the error. */
   describe(call: PendingCall): string;
 }
 
@@ -342,9 +324,7 @@ export class PendingCalls {
   measure: ((durationMs: number, failed: boolean) => void) | undefined = undefined;
   /** Set by `simulation/`. */
   listener: CallListener | undefined = undefined;
-  /**
-   * The next call usually needs the queue of the last call, because nearly all calls have the same timeout.
-   */
+  /** The next call usually needs the queue of the last call, because nearly all have the same timeout. */
   #lastQueue: TimeoutQueue | undefined;
 
   /** @param settled - called just before the promise of a call is settled, if the call has a number */

@@ -101,10 +101,7 @@ export interface OpenStream {
 
 export const STARTING = 0;
 export const READY = 1;
-/**
- * A handler runs, or its promise is pending. A process that runs a function is in this state until the
- * function ends.
- */
+/** A handler runs, or its promise is pending. A function's process is in this state until it ends. */
 export const BUSY = 2;
 /** `terminate` runs, or will run. */
 export const ENDING = 3;
@@ -172,10 +169,7 @@ export interface ProcessInfo {
   readonly trapExit: boolean;
 }
 
-/**
- * Properties that few processes need. Other processes do not have this object, which keeps idle processes
- * small.
- */
+/** Properties that few processes need. The others lack this object, which keeps idle processes small. */
 class Extras {
   /**
    * Links to processes on other nodes. The value is 0. After `unlink`, the value is the id of our UNLINK_ID,
@@ -185,10 +179,7 @@ class Extras {
   receives: Receives | undefined = undefined;
   timers: Set<TimerHandle> | undefined = undefined;
   names: string[] | undefined = undefined;
-  /**
-   * The process that started this one with a link. Its exit signal ends an actor even if the actor has set
-   * `trapExit`.
-   */
+  /** The process that started this one with a link. Its exit signal ends an actor despite `trapExit`. */
   parent: Pid | undefined = undefined;
   /** The guard of a remote spawn (`erlang/spawn-request.ts`). Its exit signal cannot be trapped. */
   guard: Pid | undefined = undefined;
@@ -240,10 +231,7 @@ class Extras {
 
 const BLANK = new Extras();
 
-/**
- * The process whose code runs now. After an `await`, code continues without the scheduler, so its process is
- * unknown.
- */
+/** The process whose code runs now. Unknown after an `await`, where code goes on without the scheduler. */
 export let runningProcess: Process | undefined;
 
 export class Process implements Runnable, Caller, RejectionOwner {
@@ -252,10 +240,7 @@ export class Process implements Runnable, Caller, RejectionOwner {
   readonly pid: Pid;
   /** Of an entity only the name, which is all that is left of its program. */
   #program: { readonly name: string } | string;
-  /**
-   * Copied from `#program`, because each message from another node needs it, and reading it from there takes
-   * longer.
-   */
+  /** Copied from `#program`: each message from another node needs it, and it is faster to read here. */
   readonly fromBeam: AnyActor['fromBeam'];
   state: typeof STARTING | typeof READY | typeof BUSY | typeof ENDING | typeof DEAD = STARTING;
   queued = false;
@@ -273,16 +258,10 @@ export class Process implements Runnable, Caller, RejectionOwner {
   links: Set<Process> | undefined = undefined;
   /** The monitors with which this process watches other processes, by number. */
   monitors: Map<number, Monitor> | undefined = undefined;
-  /**
-   * The oldest of the monitors with which other processes watch this one. Its `next` leads to the newer ones,
-   * and back to it.
-   */
+  /** The oldest monitor on this process. Its `next` leads to the newer ones, and back to it. */
   watchers: Monitor | undefined = undefined;
   extras: Extras | undefined = undefined;
-  /**
-   * When the running handler has returned a promise, in whole milliseconds. Up to a few milliseconds too
-   * early.
-   */
+  /** When the running handler returned a promise, in whole milliseconds. Up to a few ms too early. */
   busySinceMs = 0;
   /** Set as soon as the process begins to end. */
   exit: ExitCause | undefined = undefined;

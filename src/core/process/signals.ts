@@ -32,17 +32,10 @@ import { cancelledBy, isOfCall, isOfCallByName, watchKey } from './refs.ts';
 import type { ProcessSystem } from './system.ts';
 import { Down, Exit } from './system-messages.ts';
 
-/**
- * Our links, monitors and calls to one other node, and its monitors on our processes. They end with the
- * connection.
- */
+/** Our links, monitors and calls to one node, and its monitors on us. They end with the connection. */
 class Peer {
-  /**
-   * Our processes with a link to that node. A process that removes its link stays here until that node has
-   * acknowledged this.
-   */
+  /** Our processes with a link to that node. One that unlinks stays until that node has acknowledged it. */
   readonly linked = new Set<Process>();
-  /** The monitors with which our processes watch processes of that node. */
   readonly monitors = new Set<Monitor>();
   /** The monitors with which processes of that node watch ours, by `watchKey`. */
   readonly watchers = new Map<string | number, Monitor>();
@@ -114,10 +107,7 @@ export class Signals {
     if (this.#remoteLinkOf(process, from) === undefined) this.#addRemoteLink(process, from);
   }
 
-  /**
-   * UNLINK_ID: a process on another node removes a link. We always acknowledge it. Old nodes send UNLINK,
-   * which has no `id`.
-   */
+  /** UNLINK_ID: we always acknowledge it. Old nodes send UNLINK, which has no `id`. */
   unlinkFrom(id: bigint | undefined, from: Pid, to: Pid): void {
     const process = this.#system.lookup(to);
     if (process !== undefined && this.#remoteLinkOf(process, from) === 0n)
@@ -146,10 +136,7 @@ export class Signals {
     if (process !== undefined) this.receiveExit(process, from, reason, 'exit2');
   }
 
-  /**
-   * Returns 0 if there is a link. After `unlink`, returns the id of our UNLINK_ID until the other node has
-   * acknowledged it.
-   */
+  /** Returns 0 if there is a link. After `unlink`, returns the id of our unacknowledged UNLINK_ID. */
   #remoteLinkOf(process: Process, to: Pid): bigint | undefined {
     return process.extras?.remoteLinks?.get(to);
   }
@@ -215,10 +202,7 @@ export class Signals {
     return ref;
   }
 
-  /**
-   * Monitors a process whose pid is not known before `found` resolves. @param address - a process of this
-   * node
-   */
+  /** Monitors a process whose pid is unknown before `found` resolves. @param address - a local process */
   monitorLater(process: Process, address: At, found: Promise<Pid | undefined>): Ref {
     const { refs } = this.#system;
     const number = refs.next();
@@ -478,10 +462,7 @@ export class Signals {
     return this.#peers.get(node);
   }
 
-  /**
-   * Ends every link, monitor and call to a node with `noconnection`. @param why - the `cause` of the errors
-   * that the callers get
-   */
+  /** Ends every link, monitor and call to a node with `noconnection`. @param why - the errors' `cause` */
   nodeDown(node: string, why: Error): void {
     const peer = this.#peers.get(node);
     if (peer === undefined) return;

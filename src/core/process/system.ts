@@ -1,7 +1,6 @@
 /**
  * The processes of one node: which exist, their names, how they start, and how they end when the node stops.
- * All other parts of this folder belong to a `ProcessSystem` and find each other through it. `index.ts` shows
- * how they work together.
+ * All other parts of this folder belong to a `ProcessSystem` and find each other through it.
  */
 
 import { show, wrongOption } from '../checks.ts';
@@ -86,10 +85,7 @@ export interface ProcessSystemOptions {
   readonly whenCollected?: WhenCollected | undefined;
   /** Copies each message between two processes of this node. Without it, only cluster-wide ones are. */
   readonly encodeLocal?: ((value: unknown) => unknown) | undefined;
-  /**
-   * Makes the references. The worker of a pool has its own source, whose references differ from those that
-   * its node makes.
-   */
+  /** The worker of a pool has its own source, whose references differ from those that its node makes. */
   readonly refs?: RefSource;
 }
 
@@ -104,9 +100,7 @@ export class ProcessSystem {
   readonly telemetry: Telemetry;
   readonly logger: Logger;
   readonly rejections: Rejections | undefined;
-  /**
-   * For the bodies of tasks. The reports begin with the first call, so programs without tasks pay nothing.
-   */
+  /** For the bodies of tasks. Reports begin with the first call, so programs without tasks pay nothing. */
   readonly watchRejections: () => Rejections | undefined;
   /** The stores with which the node has started. Processes run with them, never with a caller's. */
   readonly startScope: Scope;
@@ -128,10 +122,7 @@ export class ProcessSystem {
   readonly stopTime: StopTime;
   readonly failedSetups = new FailedSetups();
   readonly handovers: NameHandovers;
-  /**
-   * The caller and sender for code outside of all processes. Its pid receives answers to calls, and nothing
-   * else.
-   */
+  /** The caller and sender for code outside of all processes. Its pid receives only answers to calls. */
   readonly outside: Caller;
   stopping = false;
   /** Set if the node has stopped itself, because it cannot work. */
@@ -140,9 +131,7 @@ export class ProcessSystem {
   readonly atStop = new Set<() => void>();
   /** Why the program is not ready for work, by the name of the supervisor whose children do not run. */
   readonly notReady = new Map<string, string>();
-  /**
-   * Whether the node will stop soon. See `refusesCalls`.
-   */
+  /** Whether the node will stop soon. See `refusesCalls`. */
   draining = false;
   /** Whether that is for a plain `stop()`. No key moves then, so entities refuse new calls too. */
   refusesKeys = false;
@@ -209,10 +198,9 @@ export class ProcessSystem {
   // ---- Processes ----
 
   /**
-   * Starts a process. It runs soon, but not before this method returns. Messages wait in its mailbox until
-   * then.
+   * Starts a process. It runs soon, but not before this method returns.
    * @throws OptionsError for wrong arguments or options; NameTakenError if the name is in use; ExitError
-   * while the node stops
+   *   while the node stops
    */
   spawn<Args extends readonly unknown[]>(
     what: Body<Args> | AnyActor,
@@ -344,10 +332,7 @@ export class ProcessSystem {
 
   // ---- Names ----
 
-  /**
-   * @throws OptionsError for a wrong name or the pid of another node; NameTakenError; ExitError if the
-   * process has ended
-   */
+  /** @throws OptionsError for a wrong name or a remote pid; NameTakenError; ExitError for an ended process */
   register(name: string, pid: Pid): void {
     this.#names.check(name);
     const process = this.lookup(pid);
@@ -384,7 +369,6 @@ export class ProcessSystem {
 
   // ---- Messages, calls and casts ----
 
-  /** See `messages.ts`. */
   send(to: AnyDestination | Ref, message: unknown, from: Caller = this.outside): boolean {
     return this.messages.send(to, message, from);
   }
@@ -498,10 +482,7 @@ export class ProcessSystem {
     this.nodeMonitors.remove(process);
   }
 
-  /**
-   * The reason `kill` always ends the process. Returns false if the process is on this node and has ended
-   * already.
-   */
+  /** The reason `kill` always ends the process. Returns false if the process is local and has ended. */
   exit(pid: Pid, reason: unknown): boolean {
     if (pid.node === this.node && this.lookup(pid) === undefined) return false;
     this.signals.exit(this.outside, pid, toReason(reason));
@@ -524,7 +505,6 @@ export class ProcessSystem {
     };
   }
 
-  /** Aborted when the node begins to drain. */
   get drainSignal(): AbortSignal {
     return this.#drainBegins.signal;
   }
@@ -582,11 +562,7 @@ export class ProcessSystem {
     this.nodeMonitors.down(node, reason, hidden);
   }
 
-  /**
-   * Ends all calls, links and monitors to a node that we could not connect to. There is no `NodeDown`,
-   * because the node was never connected.
-   * @param error - why the connection failed
-   */
+  /** Ends all calls, links and monitors to a node that never connected, so there is no `NodeDown`. */
   unreachable(node: string, error: Error): void {
     this.calls.unreachable(node);
     this.signals.nodeDown(node, error);

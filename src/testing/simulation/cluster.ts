@@ -700,10 +700,7 @@ export class SimCluster {
     return answer;
   }
 
-  /**
-   * Throws if a predicate of `always` does not hold. Returns false, so callers can write
-   * `checkAlways() || isDone`.
-   */
+  /** Throws if a predicate of `always` does not hold. Returns false, for `checkAlways() || isDone`. */
   #checkAlways(): false {
     this.#recorder.look();
     try {

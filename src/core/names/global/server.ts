@@ -1,13 +1,12 @@
 /**
- * The process `global_name_server`. It passes events to the state machine (`machine.ts`) and performs the
- * actions that the machine returns.
+ * The process `global_name_server`. It passes events to `machine.ts`, and performs its actions.
  *
  * The locker is a second process, because messages of the protocol contain its pid. Each lock has a holder
  * process, whose end frees the lock even on nodes that `del_lock` does not reach. All these processes are
  * linked to the name server.
  *
- * If the name server ends, its supervisor starts a new name server. The new name server disconnects from all
- * nodes, connects again, and joins them again. The names of this node's own processes are still in the table.
+ * If the name server ends, its supervisor starts a new name server, which disconnects from all nodes,
+ * connects again, and joins them again. The names of this node's own processes are still in the table.
  */
 
 import { actor } from '../../actor/actor.ts';
@@ -170,8 +169,7 @@ class NameServer {
       },
       preventOverlappingPartitions: options.preventOverlappingPartitions,
       joinLimitMs: options.answerLimitMs,
-      // The lower 32 bits are the creation, and the 20 bits above them are random. Together they are a safe
-      // integer.
+      // The lower 32 bits are the creation, and the next 20 are random. Together they are a safe integer.
       incarnation: (random.u32() & 0xfffff) * 2 ** 32 + processes.creation,
     });
     this.#newMembers = new NewMembers({
@@ -238,10 +236,7 @@ class NameServer {
     });
   }
 
-  /**
-   * The process counts as supervised, so that the node does not end it before the name server when the node
-   * stops.
-   */
+  /** The process counts as supervised, so that a stopping node does not end it before the name server. */
   #adopt(pid: AnyPid): Process {
     const process = this.#o.processes.lookup(pid)!;
     process.supervised = true;

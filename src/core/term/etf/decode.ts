@@ -59,10 +59,7 @@ export class TermDecoder extends IdentifierReader {
    */
   private keyDepth = 0;
   receiver: Pid | Atom | undefined;
-  /**
-   * The elements of the message, if it is a tuple. After an error, these are the elements before the wrong
-   * one.
-   */
+  /** The elements of the message, if it is a tuple. After an error, it has those before the wrong one. */
   outermost: readonly unknown[] | undefined;
   private isLong = false;
   private view: DataView | undefined;
@@ -315,10 +312,7 @@ export class TermDecoder extends IdentifierReader {
     return new Tuple(elements);
   }
 
-  /**
-   * LIST_EXT: count u32, elements, tail. If the tail is a list, it belongs to the same list: `[a | [b]]` is
-   * `[a, b]`.
-   */
+  /** LIST_EXT: count u32, elements, tail. A tail that is a list continues it: `[a | [b]]` is `[a, b]`. */
   private list(depth: number): unknown {
     const inner = this.deeper(depth);
     let count = this.count(1, 'list');

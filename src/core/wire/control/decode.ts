@@ -35,10 +35,7 @@ import * as op from './operations.ts';
 import type { ControlSink } from './sink.ts';
 
 interface DistDecoderOptions {
-  /**
-   * The name of the node that sends the frames. Links, monitors and calls from processes of any other node
-   * are errors.
-   */
+  /** The node that sends the frames. Links, monitors and calls from processes of other nodes are errors. */
   readonly peer: string;
   /** No other code may use it while a frame is decoded. */
   readonly terms: TermDecoder;
@@ -58,10 +55,7 @@ interface DistDecoderOptions {
   readonly heap?: Heap | undefined;
 }
 
-/**
- * The operations with a trace token (a term that Erlang uses for tracing), and the same operations without
- * it.
- */
+/** The operations with a trace token, and the same operations without it. */
 const UNTRACED: ReadonlyMap<number, number> = new Map([
   [op.SEND_TT, op.SEND],
   [op.ALIAS_SEND_TT, op.ALIAS_SEND],
@@ -499,10 +493,7 @@ export class DistDecoder {
     return this.#hasToken && !this.#readToken() ? this.#token : this.#value();
   }
 
-  /**
-   * The trace token comes before the payload, or before the reason in the control tuple. Returns false if it
-   * is `Unreadable`.
-   */
+  /** The trace token precedes the payload or the tuple's reason. Returns false if it is `Unreadable`. */
   #readToken(): boolean {
     this.#token = this.#value();
     this.#terms.outermost = undefined;
