@@ -104,7 +104,7 @@ function isRelayOfDbg(module: Atom, fn: Atom, args: readonly unknown[]): boolean
   return (module === DBG && fn === DO_RELAY) || (first instanceof OpaqueFun && first.module === DBG);
 }
 
-/** Flags of SPAWN_REPLY: the other node links the new process to the caller, or monitors it for the caller. */
+/** SPAWN_REPLY flags: the other node links the new process to the caller, or monitors it for the caller. */
 const LINKED = 1;
 const MONITORED = 2;
 
