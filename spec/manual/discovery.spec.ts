@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest';
 import { hosts, type NodeOptions } from '../../src/index.ts';
 import { SimCluster } from '../../src/testing/index.ts';
+import { startEach } from '../support/simulated.ts';
 import { runFragment } from './pages.ts';
 
 it('one known node is enough to connect to all others', async () => {
@@ -25,7 +26,7 @@ it('a list of peers may have spaces and a trailing comma', async () => {
   await using cluster = new SimCluster({ seed: 1 });
   const process = { env: { PEERS: 'shop@10.0.0.5, shop@10.0.0.6,' } };
   const { discovery } = runFragment('process.env.PEERS', { process });
-  for (const name of ['shop@10.0.0.5', 'shop@10.0.0.6']) await cluster.start(name, { discovery: {} });
+  await startEach(cluster, ['shop@10.0.0.5', 'shop@10.0.0.6'], { discovery: {} });
   const node = await cluster.start('shop@10.0.0.4', { discovery });
   await cluster.advance(5_000);
   expect(node.nodes().toSorted()).toEqual(['shop@10.0.0.5', 'shop@10.0.0.6']);

@@ -1,7 +1,7 @@
 /** Runs the manual's fragments about guarantees. */
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it } from 'vitest';
 import { entity, memory, ReplyError } from '../../src/index.ts';
-import { SimCluster } from '../../src/testing/index.ts';
+import { onFirst, openCluster, startEach } from '../support/simulated.ts';
 import { runFragment } from './pages.ts';
 
 const [BANK, WEB] = ['bank@one.sim', 'web@two.sim'];
@@ -17,10 +17,8 @@ const Account = entity('account', { state: { balance: 0 } }, (self) => ({
 
 /** `node` calls the accounts over the network. */
 async function start() {
-  const cluster = new SimCluster({ seed: 1, latencyMs: [1, 9], record: false });
-  onTestFinished(() => cluster.dispose());
-  await cluster.start(BANK, { entities: [Account], storage: memory() });
-  const node = await cluster.start(WEB);
+  const cluster = openCluster({ seed: 1, latencyMs: [1, 9], record: false });
+  const [, node] = await startEach(cluster, [BANK, WEB], onFirst({ entities: [Account], storage: memory() }));
   const stored = () => cluster.run(node.client(Account('ada'), { retry: true, timeout: 30_000 }).balance());
   await stored();
   return { cluster, node, stored };

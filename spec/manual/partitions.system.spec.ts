@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest';
 import { entity, memory } from '../../src/index.ts';
 import { SimCluster } from '../../src/testing/index.ts';
+import { startEach } from '../support/simulated.ts';
 import { runFragment } from './pages.ts';
 
 const [A, B, C, D, E] = ['a@a.sim', 'b@b.sim', 'c@c.sim', 'd@d.sim', 'e@e.sim'];
@@ -9,7 +10,7 @@ const [A, B, C, D, E] = ['a@a.sim', 'b@b.sim', 'c@c.sim', 'd@d.sim', 'e@e.sim'];
 it('merge keeps the items of both sides', async () => {
   const { Cart } = runFragment('mine.items');
   await using cluster = new SimCluster({ seed: 1, record: false });
-  for (const name of [A, B]) await cluster.start(name, { entities: [Cart] });
+  await startEach(cluster, [A, B], { entities: [Cart] });
   const cart = (from: string) => cluster.node(from).client(Cart('ada'), { timeout: 30_000 });
   await cluster.advance(3_000);
   await cluster.run(cart(A).add('tea'));
@@ -29,7 +30,7 @@ it('only the side with three of five nodes sells', async () => {
   const { Concert } = runFragment("onPartition: 'stop'");
   await using cluster = new SimCluster({ seed: 1, record: false });
   const storage = memory();
-  for (const name of [A, B, C, D, E]) await cluster.start(name, { entities: [Concert], storage });
+  await startEach(cluster, [A, B, C, D, E], { entities: [Concert], storage });
   const sell = (from: string) => cluster.run(cluster.node(from).client(Concert('friday')).sell());
   await cluster.advance(3_000);
   expect(await sell(A)).toBe(1);
@@ -48,8 +49,7 @@ it('a call with retry outlasts the failover from a frozen node', async () => {
   }));
   await using cluster = new SimCluster({ seed: 1, record: false });
   const storage = memory();
-  for (const name of [A, B]) await cluster.start(name, { entities: [Account], storage });
-  await cluster.advance(3_000);
+  await startEach(cluster, [A, B], { entities: [Account], storage }, 3_000);
   const { host } = await cluster.run(cluster.node(A).client(Account('ada')).read());
   const node = cluster.node(host === A ? B : A);
 

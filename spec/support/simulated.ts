@@ -31,24 +31,56 @@ export function openCluster(options: SimClusterOptions = {}): SimCluster {
   return cluster;
 }
 
+/** One object serves all nodes. A function gives each node its own options, such as its own storage. */
+type Options = SimNodeOptions | ((name: string, at: number) => SimNodeOptions);
+type NodesOf<Names> = { -readonly [At in keyof Names]: Node };
+
+const start = (cluster: SimCluster, name: string, at: number, options: Options): Promise<Node> =>
+  cluster.start(name, typeof options === 'function' ? options(name, at) : options);
+
+/** Gives the options to the first node, and none to the others. */
+export const onFirst = (options: SimNodeOptions) => (_: string, at: number) => (at === 0 ? options : {});
+
 /** Starts the nodes at the same moment. */
 export const startAll = (
   cluster: SimCluster,
   names: readonly string[],
-  options: SimNodeOptions = {},
-): Promise<Node[]> => Promise.all(names.map((name) => cluster.start(name, options)));
+  options: Options = {},
+): Promise<Node[]> => Promise.all(names.map((name, at) => start(cluster, name, at, options)));
 
-/**
- * Starts the hosts one after the other, then the clients, which get no options, and waits until all are
- * connected.
- */
-export async function startHosts(
+/** Starts the nodes one after the other, and then lets `settleMs` pass. */
+export async function startEach<const Names extends readonly string[]>(
+  cluster: SimCluster,
+  names: Names,
+  options: Options = {},
+  settleMs?: number,
+): Promise<NodesOf<Names>> {
+  const nodes: Node[] = [];
+  for (const name of names) nodes.push(await start(cluster, name, nodes.length, options));
+  if (settleMs !== undefined) await cluster.advance(settleMs);
+  return nodes as NodesOf<Names>;
+}
+
+/** Starts the nodes one after the other. Each one connects to all earlier nodes before the next one starts. */
+export async function startConnected(cluster: SimCluster, names: readonly string[], options: Options = {}) {
+  const nodes: Node[] = [];
+  for (const name of names) {
+    const node = await start(cluster, name, nodes.length, options);
+    for (const other of nodes) await cluster.run(node.connect(other.name));
+    nodes.push(node);
+  }
+  return nodes as [Node, Node, Node, Node, Node];
+}
+
+/** Starts the hosts, then the clients, which get no options. Returns the clients when all are connected. */
+export async function startHosts<const Names extends readonly string[] = []>(
   cluster: SimCluster,
   hosts: readonly string[],
-  options: SimNodeOptions,
-  clients: readonly string[] = [],
-): Promise<void> {
-  for (const name of hosts) await cluster.start(name, options);
-  for (const name of clients) await cluster.start(name);
+  options: Options,
+  clients?: Names,
+): Promise<NodesOf<Names>> {
+  await startEach(cluster, hosts, options);
+  const nodes = await startEach(cluster, clients ?? []);
   await cluster.until(converged, { withinMs: 30_000 });
+  return nodes as NodesOf<Names>;
 }

@@ -3,6 +3,7 @@ import { expect, it, vi } from 'vitest';
 import { entity, hosts } from '../../src/index.ts';
 import { runtimeOf } from '../../src/node.ts';
 import { oneProcessPerKey, SimCluster } from '../../src/testing/index.ts';
+import { startEach } from '../support/simulated.ts';
 
 const NAMES = ['a@a.sim', 'b@b.sim', 'c@c.sim', 'd@d.sim'] as const;
 const [A, B, C, D] = NAMES;
@@ -13,8 +14,7 @@ type Faults = Record<number, (cluster: SimCluster) => unknown>;
 /** A and B run one key for ever. Returns how many seconds after their partition the check complains. */
 async function complainsAfter(faults: Faults): Promise<number> {
   await using cluster = new SimCluster({ seed: 1, latencyMs: 1 });
-  for (const name of NAMES) await cluster.start(name, { discovery: hosts([...NAMES]) });
-  await cluster.advance(1_000);
+  await startEach(cluster, NAMES, () => ({ discovery: hosts([...NAMES]) }), 1_000);
   const check = oneProcessPerKey(Room);
   cluster.partition(A, B);
   check(cluster);

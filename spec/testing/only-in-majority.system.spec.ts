@@ -3,6 +3,7 @@ import { expect, it, vi } from 'vitest';
 import { entity, hosts } from '../../src/index.ts';
 import { runtimeOf } from '../../src/node.ts';
 import { onlyInMajority, SimCluster } from '../../src/testing/index.ts';
+import { startEach } from '../support/simulated.ts';
 
 const NAMES = ['a@a.sim', 'b@b.sim', 'c@c.sim'];
 const [A, ...OTHERS] = NAMES as [string, ...string[]];
@@ -14,7 +15,7 @@ it.each<[string, (cluster: SimCluster) => void, number]>([
   ['still gets a last vote', (cluster) => cluster.partitionOneWay(A, OTHERS), 12.5],
 ])('complains if a node that %s runs a key for ever', async (_, cut, expected) => {
   await using cluster = new SimCluster({ seed: 1, latencyMs: 1 });
-  for (const name of NAMES) await cluster.start(name, { discovery: hosts(NAMES) });
+  await startEach(cluster, NAMES, () => ({ discovery: hosts(NAMES) }));
   vi.spyOn(runtimeOf(cluster.node(A)).entities, 'running').mockReturnValue(['door']);
   const check = onlyInMajority(Lock);
   check(cluster);

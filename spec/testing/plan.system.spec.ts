@@ -19,6 +19,7 @@ import {
 import { naming } from '../support/messages.ts';
 import { isDeep } from '../support/seeds.ts';
 import { shrunk } from '../support/shrunk.ts';
+import { startAll } from '../support/simulated.ts';
 
 const neverPaused: Predicate = (cluster) => {
   const paused = cluster.names().find((name) => cluster.isPaused(name));
@@ -215,7 +216,7 @@ describe('cluster commands', () => {
         const cluster = new SimCluster({ seed: 6 });
         const model = clusterModel(nodes);
         await fc.asyncModelRun(async () => {
-          await Promise.all(nodes.map((name) => cluster.start(name)));
+          await startAll(cluster, nodes);
           return { model, real: cluster };
         }, commands);
         expect(cluster.nodes().map(({ name }) => name)).toEqual(nodes.filter((name) => model.up.has(name)));

@@ -1,7 +1,7 @@
 /** `self.receive` in a method of an actor, and the calls that it passes over. */
 import { beforeEach, expect, it } from 'vitest';
 import { actor, atom, entity, hosts, memory, type Node, tuple, withContext } from '../../../src/index.ts';
-import { useCluster } from '../../support/simulated.ts';
+import { startEach, useCluster } from '../../support/simulated.ts';
 
 const [A, B, C] = ['a@a.sim', 'b@b.sim', 'c@c.sim'] as const;
 
@@ -10,8 +10,7 @@ let a: Node;
 const cluster = useCluster({ seed: 1 });
 beforeEach(async () => {
   events = [];
-  for (const name of [A, B, C]) await cluster.start(name, { discovery: hosts([A, B, C]) });
-  await cluster.advance(5_000);
+  await startEach(cluster, [A, B, C], () => ({ discovery: hosts([A, B, C]) }), 5_000);
   a = cluster.node(A);
 });
 

@@ -5,6 +5,7 @@ import { hosts, type Node, type Pid } from '../../../src/index.ts';
 import { all, converged, namesAgree, SeededRandom, SimCluster } from '../../../src/testing/index.ts';
 import { warningsTo } from '../../support/output.ts';
 import { overSeeds, seedsFor } from '../../support/seeds.ts';
+import { startEach } from '../../support/simulated.ts';
 
 const ALONE = { discovery: {} };
 
@@ -125,12 +126,11 @@ it('all nodes get the same names, whichever links fail while they meet', () =>
     const random = new SeededRandom(seed);
     const names = ['a@a.sim', 'b@b.sim', 'c@c.sim', 'd@d.sim'];
     const any = () => names[random.between(0, names.length - 1)]!;
-    const nodes: Node[] = [];
     for (const name of names) {
       const other = any();
       if (other !== name) cluster.partition(name, other);
     }
-    for (const name of names) nodes.push(await cluster.start(name));
+    const nodes = await startEach(cluster, names);
     const pids: Pid[] = [];
     const healStep = random.between(2, 11);
     for (let step = 0; step < 12; step++) {

@@ -3,8 +3,10 @@ import type { Strategy, StrategyContext } from '../../../src/core/discovery/stra
 import { gossip } from '../../../src/index.ts';
 import { converged, SimCluster } from '../../../src/testing/index.ts';
 import { variants } from '../../support/seeds.ts';
+import { startAll } from '../../support/simulated.ts';
 import { start } from './peers.ts';
 
+const numbered = (length: number) => Array.from({ length }, (_, at) => `n${at}`);
 const MEMBERS = ['a@x', 'b@x', 'c@x'];
 const NEW = 'new@x';
 
@@ -76,7 +78,7 @@ it.each(variants([10, 1], 2))(
   'few of 16 nodes answer a node that joins, at a latency of %i ms',
   async (latencyMs) => {
     await using cluster = new SimCluster({ seed: 1, latencyMs });
-    const nodes = await Promise.all(Array.from({ length: 16 }, (_, at) => cluster.start(`n${at}`)));
+    const nodes = await startAll(cluster, numbered(16));
     await cluster.until(converged, { withinMs: 10_000 });
     await cluster.advance(2_000);
     const sentPerGroup = () =>
@@ -93,7 +95,7 @@ it.each(variants([10, 1], 2))(
 it('the answers of hidden nodes silence no node, because hidden nodes tell of no others', async () => {
   await using cluster = new SimCluster({ seed: 1, latencyMs: 1 });
   const options = { hidden: true, discovery: gossip({ heartbeatPause: 600_000 }) };
-  const nodes = await Promise.all(Array.from({ length: 6 }, (_, at) => cluster.start(`n${at}`, options)));
+  const nodes = await startAll(cluster, numbered(6), options);
   await cluster.advance(3_000);
   const sent = () => nodes.map((node) => node.inspect().counters['gossip.sent']!);
   const before = sent();

@@ -3,6 +3,7 @@ import type { Resolver } from '../../../src/core/platform/index.ts';
 import { copies, dns, entity, epmd, hosts, type Node, type Strategy } from '../../../src/index.ts';
 import { runtimeOf } from '../../../src/node.ts';
 import { oneProcessPerKey, SimCluster } from '../../../src/testing/index.ts';
+import { startEach } from '../../support/simulated.ts';
 import { start } from './peers.ts';
 import { world } from './virtual.ts';
 
@@ -283,7 +284,7 @@ describe('a host whose first lookup fails', () => {
 it('the first lookup of gossip lasts until all nodes have answered, not only the first one', async () => {
   await using cluster = new SimCluster({ seed: 1, latencyMs: 10 });
   const others = ['a@a.sim', 'b@b.sim', 'c@c.sim'];
-  for (const name of others) await cluster.start(name);
+  await startEach(cluster, others);
   // Then their first heartbeats are over.
   await cluster.advance(2_000);
   const node = await cluster.start('new');
@@ -313,7 +314,7 @@ it.each([
   const old = await cluster.start('old@10.0.0.1', options);
   await cluster.run(old.client(Cart('a'), { timeout: 60_000 }).add());
   cluster.link(old.name, names, { latencyMs: 100 });
-  for (const name of names) await cluster.start(name, options);
+  await startEach(cluster, names, options);
   expect(await cluster.run(cluster.node('c@10.0.0.3')[method](Cart))).toHaveLength(1);
 });
 

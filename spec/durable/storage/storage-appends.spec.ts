@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import type { Copy } from '../../../src/durable/storage/backends/copies/copy.ts';
 import type { AppendingStorage } from '../../../src/durable/storage/contract/appending.ts';
 import { copies, memory, type Storage } from '../../../src/index.ts';
-import { openCluster } from '../../support/simulated.ts';
+import { openCluster, startEach } from '../../support/simulated.ts';
 import { APPEND, appendingCases, entityCases, Room, written } from './storage-appends.ts';
 import { copiesInTurn, copyKeepers, jsonStorage } from './storage-backends.ts';
 
@@ -55,8 +55,7 @@ describe('a write of copies()', () => {
   it('survives the crash of its node, with events and idempotency keys', async () => {
     const cluster = openCluster({ seed: 1, record: false });
     const names = ['a@a.sim', 'b@b.sim'];
-    for (const name of names) await cluster.start(name, { entities: [Room], storage: copies(2) });
-    await cluster.advance(3_000);
+    await startEach(cluster, names, () => ({ entities: [Room], storage: copies(2) }), 3_000);
     const { node: host } = await cluster.run(cluster.node(names[0]!).locate(Room('ada')));
     const node = cluster.node(names.find((name) => name !== host)!);
     const sayAll = async () => {

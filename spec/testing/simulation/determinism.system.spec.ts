@@ -3,6 +3,7 @@ import { actor } from '../../../src/index.ts';
 import { converged, SimCluster } from '../../../src/testing/index.ts';
 import { names } from '../../properties/common.ts';
 import { overSeeds, seedsFor, timeoutFor } from '../../support/seeds.ts';
+import { startAll, startEach } from '../../support/simulated.ts';
 
 const Counter = actor('counter', (self, start: number) => {
   let sum = start;
@@ -32,7 +33,7 @@ async function longRun(seed: number): Promise<string> {
     loss: 0.15,
     duplicate: 0.05,
   });
-  await Promise.all(names.map((name) => cluster.start(name, { actors: [Counter], netTickTime: 8_000 })));
+  await startAll(cluster, names, { actors: [Counter], netTickTime: 8_000 });
   await cluster.until(converged, { withinMs: 60_000 });
   const [a, b, c, d] = names as [string, string, string, string];
   const pid = await cluster.run(cluster.node(a).spawnOn(d, Counter, [1]));
@@ -62,7 +63,7 @@ async function shortRun(seed: number): Promise<string> {
     loss: 0.1,
     reorder: 0.1,
   });
-  await Promise.all(names.map((name) => cluster.start(name, { netTickTime: 2_000 })));
+  await startAll(cluster, names, { netTickTime: 2_000 });
   const pid = cluster.node(names[0]).spawn(Counter, [seed]);
   await cluster.until(converged, { withinMs: 60_000 });
   const answer = await outcome(cluster, cluster.node(names[1]).call(pid, 'add', 3));
@@ -104,7 +105,7 @@ describe('a simulation', () => {
 
   it('of five idle nodes runs few callbacks of timers', async () => {
     await using cluster = new SimCluster({ seed: 24 });
-    for (const name of names(5)) await cluster.start(name);
+    await startEach(cluster, names(5));
     await cluster.until(converged, { withinMs: 10_000 });
     const before = cluster.clock.fired;
     await cluster.advance(600_000);

@@ -5,6 +5,7 @@ import { describe, expect, it } from 'vitest';
 import { actor, gossip } from '../../../src/index.ts';
 import { converged, EscapeError, SimCluster } from '../../../src/testing/index.ts';
 import { enter, leave, replaceFunctions } from '../../../src/testing/simulation/functions/index.ts';
+import { startEach } from '../../support/simulated.ts';
 
 const realNow = Date.now;
 const realTimeout = globalThis.setTimeout;
@@ -114,8 +115,7 @@ describe('simulated code that uses the real platform', () => {
 
   it('does not occur in the package itself, even with encrypted gossip', async () => {
     await using cluster = new SimCluster({ seed: 2 });
-    for (const name of ['a@a.sim', 'b@b.sim'])
-      await cluster.start(name, { discovery: gossip({ secret: 's' }) });
+    await startEach(cluster, ['a@a.sim', 'b@b.sim'], () => ({ discovery: gossip({ secret: 's' }) }));
     await cluster.until(converged, { withinMs: 10_000 });
     await cluster.advance(100_000);
   });

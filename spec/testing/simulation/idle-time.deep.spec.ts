@@ -3,6 +3,7 @@ import { expect, it } from 'vitest';
 import { copies, entity, memory } from '../../../src/index.ts';
 import { SeededRandom, SimCluster } from '../../../src/testing/index.ts';
 import { warningsTo } from '../../support/output.ts';
+import { startEach } from '../../support/simulated.ts';
 
 const NODES = ['a@a.sim', 'b@b.sim', 'c@c.sim'];
 const MINUTE = 60_000;
@@ -25,7 +26,7 @@ async function run(seed: number, skipIdle: boolean) {
     );
   const log = warningsTo(warn);
   const storage = seed % 2 === 0 ? memory() : copies();
-  for (const name of NODES) await cluster.start(name, { entities: [Timer], storage, log });
+  await startEach(cluster, NODES, { entities: [Timer], storage, log });
   // Each round begins at a fixed time, and no alarm is due while a node restarts.
   for (let round = 1; round <= 5; round++) {
     await cluster.advance(round * 8 * MINUTE - cluster.nowMs);

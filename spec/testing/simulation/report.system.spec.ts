@@ -8,12 +8,13 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished }
 import { moneyIsKept } from '../../../examples/simulation/property.ts';
 import { SimpleAccount } from '../../../examples/simulation/transfer.ts';
 import { actor } from '../../../src/index.ts';
-import { converged, SimCluster } from '../../../src/testing/index.ts';
+import { SimCluster } from '../../../src/testing/index.ts';
 import { writeReport } from '../../../src/testing/simulation/report.ts';
 import { draw, launchBrowser, paleTexts } from '../../support/browser.ts';
 import { buildDashboard } from '../../support/dashboard.ts';
 import { needs } from '../../support/needs.ts';
 import { isDeep } from '../../support/seeds.ts';
+import { startHosts } from '../../support/simulated.ts';
 
 const NAMES = ['a@a.sim', 'b@b.sim', 'c@c.sim'] as const;
 const [A, B, C] = NAMES;
@@ -70,8 +71,7 @@ describe('the report of a simulation', needs('Chromium'), () => {
 
   it('shows a partition and its recovery when the timeline is dragged', { tags: 'slow' }, async () => {
     const cluster = new SimCluster({ seed: 42, replay: 'npm test -- </script><b>' });
-    for (const name of NAMES) await cluster.start(name, { netTickTime: 8_000 });
-    await cluster.until(converged, { withinMs: 30_000 });
+    await startHosts(cluster, NAMES, { netTickTime: 8_000 });
     cluster.node(A).spawn(Till, [], { name: 'till' });
     await cluster.advance(20_000);
     const cutMs = cluster.nowMs;
@@ -110,8 +110,7 @@ describe('the report of a simulation', needs('Chromium'), () => {
     tags: 'slow',
   }, async () => {
     const cluster = new SimCluster({ seed: 1 });
-    for (const name of [A, B]) await cluster.start(name);
-    await cluster.until(converged, { withinMs: 30_000 });
+    await startHosts(cluster, [A, B], {});
     await cluster.advance(1_000);
     cluster.pause(B);
     await cluster.advance(1_000);

@@ -3,13 +3,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { ConvergenceError, converged, mermaid, SimCluster } from '../../../src/testing/index.ts';
+import { startAll } from '../../support/simulated.ts';
 
 const NAMES = ['a@a.sim', 'b@b.sim', 'c@c.sim'] as const;
 const [A, B, C] = NAMES;
 
 async function three(seed = 1) {
   const cluster = new SimCluster({ seed });
-  await Promise.all(NAMES.map((name) => cluster.start(name)));
+  await startAll(cluster, NAMES);
   await cluster.until(converged, { withinMs: 10_000 });
   return cluster;
 }

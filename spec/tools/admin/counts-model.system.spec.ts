@@ -9,6 +9,7 @@ import { Inspector } from '../../../src/tools/inspect/index.ts';
 import { jsonStorage } from '../../durable/storage/storage-backends.ts';
 import { randomOf, simulate } from '../../properties/common.ts';
 import { overSeeds, seedsFor, timeoutFor } from '../../support/seeds.ts';
+import { startEach } from '../../support/simulated.ts';
 import { storeOf } from '../recovery-cases.ts';
 
 const NAMES = ['a@a.sim', 'b@b.sim', 'c@c.sim'];
@@ -262,8 +263,7 @@ async function slowCounts(cluster, names) {
       return await inner.keys(...args);
     },
   };
-  for (const name of names) await cluster.start(name, { entities, storage, discovery: hosts(names) });
-  await cluster.advance(20_000);
+  await startEach(cluster, names, () => ({ entities, storage, discovery: hosts(names) }), 20_000);
   const node = cluster.node(names[0]);
   await cluster.run(node.client(Mails('acme')).pause());
   return {

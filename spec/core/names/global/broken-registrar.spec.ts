@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import { namesAgree, SimCluster } from '../../../../src/testing/index.ts';
+import { startEach } from '../../../support/simulated.ts';
 
 const NAMES = ['a@a.sim', 'b@b.sim', 'c@c.sim', 'n@n.sim'] as const;
 const [A, B, C, N] = NAMES;
@@ -8,8 +9,7 @@ it.each(['unregister', 'reRegister'] as const)(
   'the members agree on a name if a connection breaks during its %s',
   async (kind) => {
     await using cluster = new SimCluster({ seed: 1, latencyMs: 10 });
-    for (const name of NAMES) await cluster.start(name, { discovery: {} });
-    const [a, b, n] = [cluster.node(A), cluster.node(B), cluster.node(N)];
+    const [a, b, , n] = await startEach(cluster, NAMES, { discovery: {} });
     for (const name of [B, C, N]) await cluster.run(a.connect(name));
     const [ours, theirs] = [a.spawn((self) => self.receive()), n.spawn((self) => self.receive())];
     await cluster.run(a.global.register('tea', ours));

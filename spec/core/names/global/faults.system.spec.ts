@@ -6,12 +6,11 @@ import {
   converged,
   namesAgree,
   type SimCluster,
-  type SimClusterOptions,
   type SimNodeOptions,
 } from '../../../../src/testing/index.ts';
 import { warningsTo } from '../../../support/output.ts';
 import { variants } from '../../../support/seeds.ts';
-import { openCluster } from '../../../support/simulated.ts';
+import { openCluster, startConnected, startEach } from '../../../support/simulated.ts';
 import { slowExcept } from '../../../support/slow.ts';
 
 const ALONE = { discovery: {} };
@@ -25,22 +24,11 @@ const register = (node: Node, name: string) =>
 const joined = (cluster: SimCluster) =>
   cluster.nodes().every((node) => node.global.members().length === cluster.nodes().length - 1);
 
-function simulate(options: SimClusterOptions = {}): SimCluster {
-  const cluster = openCluster({ seed: 1, ...options });
-  return cluster;
-}
-
 /** Starts the first `count` of the nodes `a` to `e`. With `ALONE`, only Beamish itself can connect them again. */
-async function start(count: number, options: SimNodeOptions = {}, cluster = simulate()) {
-  const nodes: Node[] = [];
-  for (const name of 'abcde'.slice(0, count)) {
-    const node = await cluster.start(name, options);
-    for (const other of nodes) await cluster.run(node.connect(other.name));
-    nodes.push(node);
-  }
+async function start(count: number, options: SimNodeOptions = {}, cluster = openCluster({ seed: 1 })) {
+  const [a, b, c, d, e] = await startConnected(cluster, [...'abcde'].slice(0, count), options);
   await cluster.until(all(joined, namesAgree), { withinMs: 10_000 });
   await cluster.advance(3_000);
-  const [a, b, c, d, e] = nodes as [Node, Node, Node, Node, Node];
   return { cluster, a, b, c, d, e };
 }
 
@@ -352,7 +340,7 @@ describe.each(['partition', 'partitionOneWay'] as const)('a lasting %s between t
 it.each(variants([1, 2, 3, 4, 5, 6], 6))(
   'no name vanishes while 35 % of the packets are lost: seed %i',
   async (seed) => {
-    const { cluster, a, b, c } = await start(3, {}, simulate({ seed }));
+    const { cluster, a, b, c } = await start(3, {}, openCluster({ seed }));
     await lead(cluster, a, b, c);
     const events = eventsOf(a, b, c);
     cluster.link(cluster.names(), cluster.names(), { loss: 0.35 });
@@ -564,7 +552,7 @@ describe('in a conflict over a name', () => {
     ['the older registration wins a tie', 2_000, 'b', 'a'],
     ['the smaller node name wins if the registrations are equally old', 0, 'a', 'b'],
   ])('%s', async (_, laterMs, winner, loser) => {
-    const cluster = simulate();
+    const cluster = openCluster({ seed: 1 });
     const [a, b] = [await cluster.start('a', ALONE), await cluster.start('b', ALONE)];
     await cluster.advance(3_000);
     await cluster.run(register(b, 'x'));
@@ -577,7 +565,7 @@ describe('in a conflict over a name', () => {
 });
 
 it('an idle node sends each peer a heartbeat each second, in at most 500 bytes a minute', async () => {
-  const { cluster, a } = await start(3, {}, simulate({ skipIdle: false }));
+  const { cluster, a } = await start(3, {}, openCluster({ seed: 1, skipIdle: false }));
   const written = () => a.inspect().connections.map(({ writtenBytes }) => writtenBytes);
   const before = written();
   await cluster.advance(60_000);
@@ -688,9 +676,8 @@ it('names and locks work on a network whose answers take a second', async () => 
 });
 
 it.each([1, 2, 3])('a cut during the first join costs a new node at most 15 s: seed %i', async (seed) => {
-  const cluster = simulate({ seed });
-  for (const name of 'bdc') await cluster.start(name);
-  await cluster.advance(10_000);
+  const cluster = openCluster({ seed });
+  await startEach(cluster, [...'bdc'], {}, 10_000);
   cluster.pause('c');
   await cluster.advance(50);
   const a = await cluster.start('a');
@@ -765,7 +752,7 @@ it('the seventh cut costs the third node as little as the first', async () => {
 it.each(variants([1, 2, 3, 4, 5, 6], 3))(
   'a cut amid busy nodes costs the third one at most 8 s: seed %i',
   async (seed) => {
-    const { cluster, a, b, c } = await start(3, ALONE, simulate({ seed }));
+    const { cluster, a, b, c } = await start(3, ALONE, openCluster({ seed }));
     let count = 0;
     for (const node of [a, b])
       for (const work of [() => register(node, `${count++}`), () => lock(node)])
@@ -781,7 +768,7 @@ it.each(variants([1, 2, 3, 4, 5, 6], 3))(
 it.each([1, 2, 3])(
   'a lock that is freed across a new cut is free for the third node once the cut is noticed: seed %i',
   async (seed) => {
-    const { cluster, a, b, c } = await start(3, ALONE, simulate({ seed }));
+    const { cluster, a, b, c } = await start(3, ALONE, openCluster({ seed }));
     const { leave } = await enter(cluster, a);
     cluster.partition(a.name, b.name);
     await cluster.advance(900);

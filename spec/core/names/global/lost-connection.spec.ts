@@ -3,19 +3,15 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Partitions } from '../../../../src/core/names/global/partitions.ts';
 import { at, atom, tuple } from '../../../../src/index.ts';
 import type { SimCluster } from '../../../../src/testing/index.ts';
-import { openCluster } from '../../../support/simulated.ts';
+import { openCluster, startConnected } from '../../../support/simulated.ts';
 
 /** A node that does not listen exchanges no heartbeats, so the others treat it as an Erlang node. */
 async function start(hasErlang: boolean) {
   const cluster = openCluster({ seed: 1, record: false });
-  for (const name of hasErlang ? 'abce' : 'abc') {
-    const others = cluster.nodes();
-    const node = await cluster.start(name, {
-      discovery: {},
-      ...(name === 'e' && { listen: false, hidden: false }),
-    });
-    for (const other of others) await cluster.run(node.connect(other.name));
-  }
+  await startConnected(cluster, [...(hasErlang ? 'abce' : 'abc')], (name) => ({
+    discovery: {},
+    ...(name === 'e' && { listen: false, hidden: false }),
+  }));
   await cluster.advance(10_000);
   for (const node of cluster.nodes()) expect(node.global.members()).toHaveLength(hasErlang ? 3 : 2);
   const received = vi.spyOn(Partitions.prototype, 'lostConnection');

@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import type { Node } from '../../../../src/index.ts';
 import { namesAgree, SimCluster } from '../../../../src/testing/index.ts';
 import { variants } from '../../../support/seeds.ts';
+import { startEach } from '../../../support/simulated.ts';
 import { slowExcept } from '../../../support/slow.ts';
 
 const ALONE = { discovery: {} };
@@ -13,9 +14,7 @@ const idle = (node: Node) => node.spawn((self) => self.receive());
 
 /** `cut` and `hub` share their names. `member` has a name of its own, and has not joined yet. */
 async function start(cluster: SimCluster, memberName = 'a@member.sim') {
-  const hub = await cluster.start('hub@hub.sim', ALONE);
-  const cut = await cluster.start('cut@cut.sim', ALONE);
-  const member = await cluster.start(memberName, ALONE);
+  const [hub, cut, member] = await startEach(cluster, ['hub@hub.sim', 'cut@cut.sim', memberName], ALONE);
   const downs: string[] = [];
   for (const node of [hub, cut, member]) node.on('nodedown', (name) => downs.push(name));
   await cluster.run(hub.connect(cut.name));

@@ -18,6 +18,7 @@ import {
 } from '../../../../src/index.ts';
 import { converged, SimCluster } from '../../../../src/testing/index.ts';
 import { collector, once, useNodes } from '../../../support/nodes.ts';
+import { startEach } from '../../../support/simulated.ts';
 
 const nodes = useNodes();
 
@@ -299,7 +300,8 @@ describe('groups on several nodes', () => {
     process.on('warning', warned);
     try {
       await using cluster = new SimCluster({ seed: 3 });
-      for (let i = 1; i <= 12; i++) await cluster.start(`n${i}@sim`);
+      const names = Array.from({ length: 12 }, (_, at) => `n${at + 1}@sim`);
+      await startEach(cluster, names);
       await cluster.until(converged, { withinMs: 60_000 });
       // Node.js emits warnings in a later tick.
       await new Promise((resolve) => setImmediate(resolve));

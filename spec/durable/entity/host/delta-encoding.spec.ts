@@ -7,6 +7,7 @@ import {
 } from '../../../../src/durable/entity/host/delta-encoding.ts';
 import { entity, hosts } from '../../../../src/index.ts';
 import { SimCluster } from '../../../../src/testing/index.ts';
+import { startAll } from '../../../support/simulated.ts';
 
 const beatAt = (sentMs: number, heard = ['b']) => ({
   from: 'a',
@@ -72,9 +73,7 @@ it('what an idle connection carries grows neither with the entities nor with the
     await using cluster = new SimCluster({ seed: 1, record: false });
     const names = Array.from({ length: nodes }, (_, at) => `n${at}@n${at}.sim`);
     const entities = Array.from({ length: types }, (_, at) => entity(`type${at}`, () => ({})));
-    const all = await Promise.all(
-      names.map((name) => cluster.start(name, { entities, discovery: hosts(names) })),
-    );
+    const all = await startAll(cluster, names, () => ({ entities, discovery: hosts(names) }));
     await cluster.advance(15_000);
     const read = () => {
       const { readBytes, writtenBytes } = all[1]!

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { memory, singleton } from '../../../../src/index.ts';
 import { SimCluster } from '../../../../src/testing/index.ts';
+import { startEach } from '../../../support/simulated.ts';
 import { slowExcept } from '../../../support/slow.ts';
 
 describe("an entity's sendAfter()", () => {
@@ -18,8 +19,7 @@ describe("an entity's sendAfter()", () => {
         return { where: () => self.node, work: () => new Promise((resolve) => setTimeout(resolve, 2_000)) };
       });
       await using cluster = new SimCluster({ seed: 1 });
-      for (const name of 'abc') await cluster.start(name, { entities: [Job], log: 'silent' });
-      await cluster.advance(20_000);
+      await startEach(cluster, [...'abc'], { entities: [Job], log: 'silent' }, 20_000);
       const host = cluster.node(await cluster.run(cluster.nodes()[0]!.client(Job()).where()));
       host.cast(Job(), 'work');
       host.send(Job(), 'sent');

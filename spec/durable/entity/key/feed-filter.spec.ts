@@ -66,8 +66,7 @@ const WithOnSave = entity('room', (self, _key, saved?: FeedState<Said>) => {
 
 async function start(cluster: SimCluster, Room: typeof WithState) {
   const entities = [Room.with({ storage: memory() })];
-  await startHosts(cluster, ['a@a.sim', 'b@b.sim'], { entities }, ['reader@reader.sim']);
-  const node = cluster.node('reader@reader.sim');
+  const [node] = await startHosts(cluster, ['a@a.sim', 'b@b.sim'], { entities }, ['reader@reader.sim']);
   const room = node.client(Room('tea'));
   const facts = () => cluster.run(node.client(Room('tea'), { timeout: 30_000 }).facts());
   const { node: name } = await facts();

@@ -49,8 +49,7 @@ const Room = entity('room', (self, _key, saved?: Saved) => {
 
 async function start(cluster: SimCluster, hosts: readonly string[], options: object = { storage: memory() }) {
   const entities = [Room.with(options)];
-  await startHosts(cluster, hosts, { entities }, [READER]);
-  const node = cluster.node(READER);
+  const [node] = await startHosts(cluster, hosts, { entities }, [READER]);
   const room = node.client(Room('tea'));
   const patient = node.client(Room('tea'), { timeout: 30_000 });
   await cluster.run(patient.facts());

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { createMachine } from 'xstate';
 import { entity, memory, statechart } from '../../../../src/index.ts';
 import { naming } from '../../../support/messages.ts';
-import { useCluster } from '../../../support/simulated.ts';
+import { startEach, useCluster } from '../../../support/simulated.ts';
 
 const cluster = useCluster({ seed: 1 });
 
@@ -21,9 +21,7 @@ const withDelay = statechart(
 /** Returns the node that runs the key. */
 async function start(setup, names, options = {}) {
   const Clock = entity('clock', setup, options);
-  for (const name of names) await cluster.start(name, { entities: [Clock] });
-  await cluster.advance(10_000);
-  const node = cluster.node(names[0]);
+  const [node] = await startEach(cluster, names, { entities: [Clock] }, 10_000);
   await cluster.run(node.client(Clock('a')).snapshot());
   return cluster.node((await cluster.run(node.locate(Clock('a')))).node);
 }

@@ -4,6 +4,7 @@ import { entity, memory, type Storage } from '../../../../src/index.ts';
 import { SimCluster } from '../../../../src/testing/index.ts';
 import { naming } from '../../../support/messages.ts';
 import { warningsTo } from '../../../support/output.ts';
+import { onFirst, startConnected } from '../../../support/simulated.ts';
 import { slowExcept } from '../../../support/slow.ts';
 import { type Any, sleep } from '../state/lab.ts';
 
@@ -46,14 +47,8 @@ async function start(kind: (typeof KINDS)[number], define: (room: Any) => Any, o
     });
   const Room: Any = kind === 'state' ? entity('room', { state: { count: 0 } }, setup) : entity('room', setup);
   const write = (line: unknown) => void (/room\//.test(String(line)) && log.push(String(line)));
-  const host = await cluster.start('a@a.sim', {
-    entities: [Room],
-    storage,
-    log: warningsTo(write),
-    ...options.node,
-  });
-  const caller = await cluster.start('b@b.sim');
-  await cluster.run(caller.connect(host.name));
+  const onHost = { entities: [Room], storage, log: warningsTo(write), ...options.node };
+  const [host, caller] = await startConnected(cluster, ['a@a.sim', 'b@b.sim'], onFirst(onHost));
   await cluster.advance(3_000);
   const call = (method: string, args: unknown[] = [], timeout = 5_000): Promise<Any> =>
     cluster.run(

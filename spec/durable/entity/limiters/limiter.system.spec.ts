@@ -3,6 +3,7 @@ import { expect, it } from 'vitest';
 import { entity, hosts, limiter, memory } from '../../../../src/index.ts';
 import { SimCluster } from '../../../../src/testing/index.ts';
 import { warningsTo } from '../../../support/output.ts';
+import { startEach } from '../../../support/simulated.ts';
 import { slowExcept } from '../../../support/slow.ts';
 import { type Any, sleep } from '../state/lab.ts';
 
@@ -25,9 +26,9 @@ async function world(limits: Any, { ms = 300, count = 60, hasHost = true } = {})
   const cluster = new SimCluster({ record: false });
   const [storage, log] = [memory(), [] as string[]];
   const write = (line: unknown) => void log.push(String(line));
-  for (const [at, entities] of [[Job], hasHost ? [Model] : []].entries())
-    await cluster.start(NAMES[at]!, { entities, storage, discovery: hosts(NAMES), log: warningsTo(write) });
-  await cluster.advance(3_000);
+  const entities = [[Job], hasHost ? [Model] : []];
+  const shared = () => ({ storage, discovery: hosts(NAMES), log: warningsTo(write) });
+  await startEach(cluster, NAMES, (_, at) => ({ entities: entities[at]!, ...shared() }), 3_000);
   const keys = Array.from({ length: count }, (_, at) => `${at}`);
   const job = (key: string) => cluster.node(NAMES[0]!).client(Job(key));
   for (const key of keys) await cluster.run(job(key).start());

@@ -3,6 +3,7 @@ import { entity, hosts, type Node, type NodeOptions } from '../../../../src/inde
 import { runtimeOf } from '../../../../src/node.ts';
 import { SimCluster } from '../../../../src/testing/index.ts';
 import { warningsTo } from '../../../support/output.ts';
+import { startEach } from '../../../support/simulated.ts';
 import { ArbiterDatabase } from './arbiter-database.ts';
 
 export const [A, B, C] = ['a@a.sim', 'b@b.sim', 'c@c.sim'] as const;
@@ -47,16 +48,14 @@ export async function start(names: readonly string[] = [A, B, C], { finds = true
       getSlowly: () => held().then(() => count),
     };
   });
-  const join = (name: string, options: NodeOptions = {}) =>
-    cluster.start(name, {
-      entities: [Account, Draft],
-      storage: db.for(name),
-      log: warningsTo(note),
-      discovery: hosts(finds ? [A, B, C] : [], { interval: 1_000 }),
-      ...options,
-    });
-  for (const name of names) await join(name);
-  await cluster.advance(30_000);
+  const optionsOf = (name: string) => ({
+    entities: [Account, Draft],
+    storage: db.for(name),
+    log: warningsTo(note),
+    discovery: hosts(finds ? [A, B, C] : [], { interval: 1_000 }),
+  });
+  const join = (name: string, more: NodeOptions = {}) => cluster.start(name, { ...optionsOf(name), ...more });
+  await startEach(cluster, names, optionsOf, 30_000);
   const call = (from: string, method: string, key: string, timeout = 1_000, of: typeof Account = Account) =>
     (cluster.node(from).client(of(key), { timeout }) as never as Record<string, () => Promise<number>>)[
       method

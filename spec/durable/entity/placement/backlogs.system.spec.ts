@@ -2,7 +2,7 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Messenger } from '../../../../src/durable/entity/host/messenger.ts';
 import { entity, memory } from '../../../../src/index.ts';
-import { openCluster } from '../../../support/simulated.ts';
+import { openCluster, startEach } from '../../../support/simulated.ts';
 import { slowExcept } from '../../../support/slow.ts';
 import { sendImport } from '../../../support/slow-link.ts';
 import { ArbiterDatabase } from './arbiter-database.ts';
@@ -18,9 +18,8 @@ async function start(hasArbiter: boolean, names: readonly string[] = [A, B], opt
     self.onStop((why) => void events.push(`${key} stops: ${why}`));
     return { add: () => ++self.state.count };
   });
-  for (const name of names)
-    await cluster.start(name, { ...ofNodes, entities: [Job], storage: hasArbiter ? db.for(name) : shared });
-  await cluster.advance(30_000);
+  const diskOf = (name: string) => (hasArbiter ? db.for(name) : shared);
+  await startEach(cluster, names, (name) => ({ ...ofNodes, entities: [Job], storage: diskOf(name) }), 30_000);
   /** Calls all keys from a node, and returns those that have answered. */
   const answering = async (from: string) => {
     const add = (key: string) => cluster.node(from).client(Job(key), { timeout: 1_000 }).add();

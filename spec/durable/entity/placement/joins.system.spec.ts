@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { type EntitySelf, entity, gossip, hosts, memory } from '../../../../src/index.ts';
 import { oneProcessPerKey, SimCluster } from '../../../../src/testing/index.ts';
 import { seedsFor, variants } from '../../../support/seeds.ts';
+import { startAll } from '../../../support/simulated.ts';
 import { slowExcept } from '../../../support/slow.ts';
 
 const names = ['a@a.sim', 'b@b.sim', 'c@c.sim'] as const;
@@ -270,9 +271,7 @@ describe('after a split', () => {
     });
     for (const seed of seedsFor(4)) {
       await using cluster = new SimCluster({ seed });
-      const [a, b] = await Promise.all(
-        names.map((name) => cluster.start(name, { entities: [Named], discovery: hosts(names) })),
-      );
+      const [a, b] = await startAll(cluster, names, () => ({ entities: [Named], discovery: hosts(names) }));
       await cluster.advance(20_000);
       cluster.partition([names[0]], names.slice(1));
       await cluster.advance(30_000);

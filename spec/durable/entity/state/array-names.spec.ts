@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path';
 import { expect, it } from 'vitest';
 import { encode } from '../../../../src/bridges/browser/protocol.ts';
 import { entity, memory } from '../../../../src/index.ts';
-import { openCluster } from '../../../support/simulated.ts';
+import { onFirst, openCluster, startConnected } from '../../../support/simulated.ts';
 
 // postgres.js does not export the class of its lists of rows.
 const folder = dirname(createRequire(import.meta.url).resolve('postgres'));
@@ -30,9 +30,8 @@ const Cart = entity('cart', { state: { items: ['tea'], count: 0, prices: new Map
 
 async function start() {
   const cluster = openCluster({ seed: 1 });
-  const host = await cluster.start('host@host.sim', { entities: [Cart], storage: memory() });
-  const node = await cluster.start('web@web.sim');
-  await cluster.run(node.connect(host.name));
+  const onHost = { entities: [Cart], storage: memory() };
+  const [, node] = await startConnected(cluster, ['host@host.sim', 'web@web.sim'], onFirst(onHost));
   return (method: string, ...args: unknown[]) => cluster.run(node.call(Cart('ada'), method, ...args));
 }
 

@@ -3,6 +3,7 @@ import { expect, it } from 'vitest';
 import { actor, type Deferred, entity, ReplyError } from '../../../../src/index.ts';
 import { converged, SimCluster, type SimNodeOptions } from '../../../../src/testing/index.ts';
 import { errorNaming } from '../../../support/messages.ts';
+import { startEach } from '../../../support/simulated.ts';
 import { slowExcept } from '../../../support/slow.ts';
 import { controlled, outcome } from '../controlled.ts';
 
@@ -97,8 +98,7 @@ slowExcept(it, 1, 2).each(['crashes silently', 'crashes', 'stops'])(
   async (how) => {
     await using cluster = new SimCluster();
     const disk = controlled();
-    for (const name of ['a@a.sim', 'b@b.sim'])
-      await cluster.start(name, { entities: [Account], storage: disk.storage });
+    await startEach(cluster, ['a@a.sim', 'b@b.sim'], { entities: [Account], storage: disk.storage });
     const ada = (await cluster.start('c@c.sim')).client(Account('ada'), { retry: true, timeout: 16_000 });
     await cluster.until(converged, { withinMs: 30_000 });
     await cluster.advance(10_000);

@@ -14,8 +14,9 @@ import {
   statechart,
   topic,
 } from '../../../../src/index.ts';
-import { converged, SimCluster } from '../../../../src/testing/index.ts';
+import { SimCluster } from '../../../../src/testing/index.ts';
 import { warningsTo } from '../../../support/output.ts';
+import { startHosts } from '../../../support/simulated.ts';
 import { controlled, outcome } from '../controlled.ts';
 
 const News = topic<number>('news');
@@ -467,8 +468,7 @@ describe('other versions', () => {
     }));
     await using cluster = new SimCluster();
     const names = ['a@a.sim', 'b@b.sim'] as const;
-    for (const name of names) await cluster.start(name, { entities: [Post], storage: copies(2) });
-    await cluster.until(converged, { withinMs: 30_000 });
+    await startHosts(cluster, names, () => ({ entities: [Post], storage: copies(2) }));
     const post = (name: string, idempotencyKey?: string) =>
       cluster.node(name).client(Post('1'), { timeout: 60_000, idempotencyKey });
     await cluster.run(post(names[0], 'first').tag('first'));

@@ -61,8 +61,7 @@ export async function start(setup: Code = () => {}, options: object = {}) {
   });
   const write = (line: unknown) => void (/lab/.test(String(line)) && log.push(String(line)));
   const onHost = { entities: [Lab], storage: disk.storage, log: warningsTo(write) };
-  await startHosts(cluster, [HOST], onHost, [CALLER]);
-  const node = cluster.node(CALLER);
+  const [node] = await startHosts(cluster, [HOST], onHost, [CALLER]);
   const call = (code: Code, more = {}): Any =>
     node.client(Lab('k'), { timeout: 60_000, ...more }).run(codes.push(code) - 1);
   /** Resolves with the result, or with the message of the error. */

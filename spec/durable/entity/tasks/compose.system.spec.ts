@@ -15,6 +15,7 @@ import { runtimeOf } from '../../../../src/node.ts';
 import { SimCluster } from '../../../../src/testing/index.ts';
 import { naming } from '../../../support/messages.ts';
 import { warningsTo } from '../../../support/output.ts';
+import { startEach } from '../../../support/simulated.ts';
 import { type Any, sleep } from '../state/lab.ts';
 import { withOldHost } from './old-host.ts';
 
@@ -26,14 +27,8 @@ async function world(onA: Any[], onB: Any[] = []) {
   const cluster = new SimCluster({ record: false });
   const [storage, log] = [memory(), [] as string[]];
   const write = (line: unknown) => void log.push(String(line));
-  for (const [at, name] of NAMES.entries())
-    await cluster.start(name, {
-      entities: [onA, onB, []][at],
-      storage,
-      discovery: hosts(NAMES),
-      log: warningsTo(write),
-    });
-  await cluster.advance(3_000);
+  const shared = () => ({ storage, discovery: hosts(NAMES), log: warningsTo(write) });
+  await startEach(cluster, NAMES, (_, at) => ({ entities: [onA, onB, []][at], ...shared() }), 3_000);
   const web = cluster.node('web@web.sim');
   const client = (address: Any, options?: Any): Any => web.client(address, options);
   const run = (call: Promise<Any>) =>

@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest';
 import { entity, limiter, memory, ReplyError } from '../../../../src/index.ts';
 import { SimCluster } from '../../../../src/testing/index.ts';
+import { startEach } from '../../../support/simulated.ts';
 import { slowExcept } from '../../../support/slow.ts';
 import { type Any, sleep } from '../state/lab.ts';
 
@@ -34,11 +35,9 @@ slowExcept(it, 0).each([1, 2])(
       await using cluster = new SimCluster({ seed, record: false });
       const { Job, begun } = jobs(900);
       const options = { entities: [One, Job], storage: memory() };
-      const old: Any[] = [];
-      for (let at = 1; at <= hosts; at += 1) old.push(await cluster.start(`n${at}@h${at}.sim`, options));
-      await cluster.start('n3@client.sim');
-      await cluster.advance(5_000);
-      for (const key of 'ab') await cluster.run(old[0].client(Job(key)).start());
+      const old = await startEach(cluster, ['n1@h1.sim', 'n2@h2.sim'].slice(0, hosts), options);
+      await startEach(cluster, ['n3@client.sim'], {}, 5_000);
+      for (const key of 'ab') await cluster.run(old[0]!.client(Job(key)).start());
       await cluster.advance(10);
       for (const node of old) void node.stop({ drain: 5_000 });
       await cluster.start('n4@new.sim', options);
@@ -57,8 +56,7 @@ it.each(STOPS)('permits return long before they expire after a stop: %o', async 
   const { Job, begun, running } = jobs(ms);
   const options = { entities: [One, Job], storage: memory() };
   const names = who === 'alone' ? ['a@a.sim'] : ['a@a.sim', 'b@b.sim'];
-  for (const name of names) await cluster.start(name, options);
-  await cluster.advance(5_000);
+  await startEach(cluster, names, options, 5_000);
   const first = cluster.node('a@a.sim');
   const holder = (await cluster.run(first.locate(Job('a'))))!.node;
   for (const key of 'abc') await cluster.run(first.client(Job(key)).start());

@@ -1,7 +1,7 @@
 /** A list of keys with `copies()` has the keys of all hosts, also while the node that asks is not connected to them. */
 import { expect, it } from 'vitest';
 import { copies, entity, hosts } from '../../../../src/index.ts';
-import { useCluster } from '../../../support/simulated.ts';
+import { startEach, useCluster } from '../../../support/simulated.ts';
 import { slowExcept } from '../../../support/slow.ts';
 
 const NAMES = ['a@10.0.0.1', 'b@10.0.0.2', 'c@10.0.0.3'];
@@ -9,12 +9,11 @@ const KEYS = 30;
 
 const cluster = useCluster({ seed: 1, latencyMs: 2, record: false });
 
-async function startHosts() {
+async function fillCarts() {
   const Cart = entity('cart', { state: { count: 0 }, index: ['count'], storage: copies(2) }, (self) => ({
     add: () => ++self.state.count,
   }));
-  for (const name of NAMES) await cluster.start(name, { entities: [Cart], discovery: hosts(NAMES) });
-  await cluster.advance(5_000);
+  await startEach(cluster, NAMES, () => ({ entities: [Cart], discovery: hosts(NAMES) }), 5_000);
   const add = (_: unknown, at: number) =>
     cluster
       .node(NAMES[0])
@@ -39,7 +38,7 @@ slowExcept(it, 0, 3).each([
   [NAMES[2], 20, 50],
   [NAMES[2], 20, 2],
 ])('on %s, %i ms after a pause in which it lost its connections', async (name, afterMs, latencyMs) => {
-  const Cart = await startHosts();
+  const Cart = await fillCarts();
   const [near, far] = NAMES.filter((other) => other !== name);
   cluster.pause(name);
   await cluster.advance(3_900);
@@ -54,7 +53,7 @@ slowExcept(it, 0, 3).each([
 });
 
 it('on a host that is alone, and often paused', async () => {
-  const Cart = await startHosts();
+  const Cart = await fillCarts();
   for (const name of NAMES.slice(1)) await cluster.run(cluster.node(name).stop({ drain: 10_000 }));
   // Until the host no longer expects the others.
   await cluster.advance(15_000);
@@ -74,21 +73,21 @@ it('on a host that is alone, and often paused', async () => {
 });
 
 it('on a node without entities that shares the storage with a host', async () => {
-  const Cart = await startHosts();
+  const Cart = await fillCarts();
   const node = await cluster.start('x@10.0.0.9', { discovery: hosts([]) });
   expect(node.nodes()).toEqual([]);
   expect(await lengths(node, Cart)).toEqual([KEYS, KEYS, KEYS]);
 });
 
 it('fails on a node without entities if the host that lists for it is frozen', async () => {
-  const Cart = await startHosts();
+  const Cart = await fillCarts();
   const node = await cluster.start('x@10.0.0.9', { discovery: hosts([]) });
   cluster.pause(NAMES[2]);
   await expect(lengths(node, Cart)).rejects.toThrow('cannot list the keys of cart within 50 s');
 });
 
 it('fails while pauses keep a host from finding the others, and works after them', async () => {
-  const Cart = await startHosts();
+  const Cart = await fillCarts();
   const node = cluster.node(NAMES[0]);
   let listed: Promise<unknown> | undefined;
   for (let round = 0; round < 15; round++) {

@@ -10,8 +10,7 @@ import {
   type Node,
   statechart,
 } from '../../../../src/index.ts';
-import type { SimCluster } from '../../../../src/testing/index.ts';
-import { useCluster } from '../../../support/simulated.ts';
+import { startEach, useCluster } from '../../../support/simulated.ts';
 
 const [A, B, C, D] = ['a@a.sim', 'b@b.sim', 'c@c.sim', 'd@d.sim'] as const;
 const KEYS = Array.from({ length: 10 }, (_, i) => `k${i}`);
@@ -47,17 +46,10 @@ function cells(options: EntityOptions = {}) {
   return { Cell, entities: [Cell], all, rang };
 }
 
-async function start(names: readonly string[], options: Parameters<SimCluster['start']>[1]) {
-  const nodes: Node[] = [];
-  for (const name of names) nodes.push(await cluster.start(name, options));
-  await cluster.advance(5_000);
-  return nodes as [Node, Node, Node];
-}
-
 describe('a removal in one part of a split cluster', () => {
   it('leaves the saves of the larger part', async () => {
     const { entities, all } = cells();
-    const [a, b] = await start([A, B, C], { entities });
+    const [a, b] = await startEach(cluster, [A, B, C], { entities }, 5_000);
     await all(a, 'set', 1);
     cluster.partition([A, C], [B]);
     await cluster.advance(30_000);
@@ -70,7 +62,7 @@ describe('a removal in one part of a split cluster', () => {
 
   it('leaves the alarms of the other part, with merge', async () => {
     const { entities, all, rang } = cells({ idleTimeout: 1_000, merge: (mine: unknown) => mine });
-    const [a, b] = await start([A, B], { entities });
+    const [a, b] = await startEach(cluster, [A, B], { entities }, 5_000);
     await all(a, 'set', 1);
     await cluster.advance(4_000);
     cluster.partition([A], [B]);
@@ -80,7 +72,7 @@ describe('a removal in one part of a split cluster', () => {
     await cluster.advance(4_000);
     cluster.heal();
     await cluster.advance(15_000);
-    await start([C], { entities });
+    await startEach(cluster, [C], { entities }, 5_000);
     await cluster.advance(70_000);
     expect(rang.sort()).toEqual(KEYS);
   });
@@ -90,11 +82,11 @@ describe("with payload: 'etf'", () => {
   it('a key can be removed, and the other keys survive a rolling deploy', async () => {
     const { Cell, entities, all } = cells({ idleTimeout: 1_000 });
     const options = { entities, payload: 'etf' } as const;
-    const [a, b] = await start([A, B], options);
+    const [a, b] = await startEach(cluster, [A, B], options, 5_000);
     await all(a, 'set', 1);
     await cluster.run(a.call(Cell('gone'), 'set', 1));
     await cluster.run(a.call(Cell('gone'), 'remove'));
-    const [c] = await start([C, D], options);
+    const [c] = await startEach(cluster, [C, D], options, 5_000);
     for (const old of [a, b]) await cluster.run(old.stop({ drain: 5_000 }));
     expect(await all(c, 'get')).toEqual(each(1));
     expect(await cluster.run(c.call(Cell('gone'), 'get'))).toBeUndefined();
@@ -106,11 +98,11 @@ describe('a copy that is too long for a message', () => {
 
   it('does not keep the other copies from a new node', async () => {
     const { Cell, entities, all } = cells({ idleTimeout: 1_000 });
-    const [a] = await start([A], { entities, limits });
+    const [a] = await startEach(cluster, [A], { entities, limits }, 5_000);
     await cluster.run(a.call(Cell('k'.repeat(10_000)), 'fill', 95_000));
     await all(a, 'set', 1);
     await cluster.advance(3_000);
-    const [b] = await start([B], { entities, limits });
+    const [b] = await startEach(cluster, [B], { entities, limits }, 5_000);
     cluster.crash(A);
     await cluster.advance(20_000);
     expect(await all(b, 'get')).toEqual(each(1));
@@ -118,7 +110,7 @@ describe('a copy that is too long for a message', () => {
 
   it('fails its save', async () => {
     const { Cell, entities } = cells();
-    const [a] = await start([A, B], { entities, limits });
+    const [a] = await startEach(cluster, [A, B], { entities, limits }, 5_000);
     await expect(cluster.run(a.call(Cell('k'.repeat(10_000)), 'fill', 95_000))).rejects.toThrow(
       /EncodeError/,
     );
@@ -136,7 +128,7 @@ describe.each([
       states: { open: { on: { place: 'waiting' } }, waiting: { after: { due: 'late' } }, late: {} },
     });
     const Order = entity('order', statechart('order', machine), { storage: copies() });
-    const [a] = await start([A, B], { entities: [Order], payload });
+    const [a] = await startEach(cluster, [A, B], { entities: [Order], payload }, 5_000);
     await cluster.run(a.call(Order('1'), 'send', { type: 'place' }));
     await cluster.advance(2_000);
     expect(await cluster.run(a.call(Order('1'), 'snapshot'))).toMatchObject({ value: expected });

@@ -6,7 +6,7 @@ import { holderOf } from '../../../../src/durable/storage/backends/copies/keeper
 import { inspectionOf } from '../../../../src/durable/storage/contract/abilities.ts';
 import { copies, entity } from '../../../../src/index.ts';
 import { SimCluster } from '../../../../src/testing/index.ts';
-import { useCluster } from '../../../support/simulated.ts';
+import { startEach, useCluster } from '../../../support/simulated.ts';
 import { slowExcept } from '../../../support/slow.ts';
 import { copyKeepers } from '../storage-backends.ts';
 import { wholeValue } from '../whole-value.ts';
@@ -23,8 +23,7 @@ describe('removed keys', () => {
 
   const cluster = useCluster({ seed: 1, record: false });
   beforeEach(async () => {
-    for (const name of [A, B, C]) await cluster.start(name, { entities: [Cart] });
-    await cluster.advance(3_000);
+    await startEach(cluster, [A, B, C], { entities: [Cart] }, 3_000);
     await all('add');
   });
 
@@ -70,8 +69,7 @@ it('a removed key leaves the memory when its receipts have expired, without anot
   const Cart = entity('cart', { state: {}, storage, idempotencyTtl: 120_000 }, (self) => ({
     remove: () => self.remove(),
   }));
-  for (const name of [A, B]) await cluster.start(name, { entities: [Cart] });
-  await cluster.advance(3_000);
+  await startEach(cluster, [A, B], { entities: [Cart] }, 3_000);
   const keys = ['ada', 'ben', 'cy', 'dan'];
   const reader = inspectionOf(storage)!.reader();
   const stored = () => cluster.run(Promise.all(keys.map((key) => wholeValue(reader, `cart/${key}`))));
@@ -154,11 +152,9 @@ it('a removal does not delete what its first writer saves later in a partition',
         keys.map((key) => use(cluster.node(C).client(Cart(key), { retry: true, timeout: 30_000 }))),
       ),
     );
-  for (const name of [C, D]) await cluster.start(name, { entities: [Cart] });
-  await cluster.advance(8_000);
+  await startEach(cluster, [C, D], { entities: [Cart] }, 8_000);
   for (let i = 0; i < 5; i += 1) await all((cart) => cart.add());
-  for (const name of [A, B]) await cluster.start(name, { entities: [Cart] });
-  await cluster.advance(15_000);
+  await startEach(cluster, [A, B], { entities: [Cart] }, 15_000);
   await all((cart) => cart.add());
   await all((cart) => cart.remove());
   await cluster.advance(8_000);

@@ -3,7 +3,7 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import { abilitiesOf } from '../../../../src/durable/storage/contract/abilities.ts';
 import { StateCodec } from '../../../../src/durable/storage/formats/state-codec.ts';
 import { copies, entity, type Storage, states } from '../../../../src/index.ts';
-import { useCluster } from '../../../support/simulated.ts';
+import { startEach, useCluster } from '../../../support/simulated.ts';
 import { copyKeepers } from '../storage-backends.ts';
 
 const [A, B] = ['a@a.sim', 'b@b.sim'] as const;
@@ -16,8 +16,7 @@ describe('the methods of a shared copies()', () => {
     storage = copies(2);
     const Cart = entity('cart', { state: { n: 0 }, storage }, (self) => ({ add: () => ++self.state.n }));
     add = (key) => cluster.run(cluster.node(A).client(Cart(key)).add());
-    for (const name of [A, B]) await cluster.start(name, { entities: [Cart] });
-    await cluster.advance(3_000);
+    await startEach(cluster, [A, B], { entities: [Cart] }, 3_000);
     await add('old');
   });
 

@@ -2,7 +2,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { actor, at, copies, type EntitySelf, entity, type Node } from '../../../../src/index.ts';
 import { SimCluster } from '../../../../src/testing/index.ts';
 import { overSeeds, seedsFor } from '../../../support/seeds.ts';
-import { startAll } from '../../../support/simulated.ts';
+import { startAll, startEach } from '../../../support/simulated.ts';
 import { slowExcept } from '../../../support/slow.ts';
 
 const storage = copies(2);
@@ -109,7 +109,7 @@ describe('a state with two copies', () => {
     cluster = new SimCluster({ seed: 3, latencyMs: 100 });
     // A process that starts would first ask all hosts.
     const entities = [Account.with({ idleTimeout: 60_000 })];
-    for (const name of [A, B, C]) await cluster.start(name, { entities });
+    await startEach(cluster, [A, B, C], { entities });
     const a = cluster.node(A);
     await cluster.advance(15_000);
     const owners = await cluster.run(Promise.all(KEYS.map((key) => a.call(Account(key), 'where'))));

@@ -1,8 +1,8 @@
 /** Calls that a planned move or a crash meets before they have their answer. */
 import { describe, expect, it } from 'vitest';
 import { entity, hosts, memory } from '../../../../../src/index.ts';
-import { SimCluster } from '../../../../../src/testing/index.ts';
 import { isDeep } from '../../../../support/seeds.ts';
+import { openCluster, startEach } from '../../../../support/simulated.ts';
 import { slowExcept } from '../../../../support/slow.ts';
 import { type Any, sleep } from '../../state/lab.ts';
 
@@ -44,11 +44,10 @@ const JOBS: Any = {
 };
 
 async function start(Job: Any, names: readonly string[]) {
-  const cluster = new SimCluster({ seed: 1, record: false });
+  const cluster = openCluster({ seed: 1, record: false });
   const options = { entities: [Job], storage: memory(), discovery: hosts([A, B, C]) };
-  for (const name of names) await cluster.start(name, options);
-  await cluster.start(C, { discovery: options.discovery });
-  await cluster.advance(20_000);
+  await startEach(cluster, names, options);
+  await startEach(cluster, [C], { discovery: options.discovery }, 20_000);
   const client = (key: string, given: object = { timeout: 30_000 }, from: string = C): Any =>
     cluster.node(from).client(Job(key), given);
   const runAll = (...args: unknown[]) =>
@@ -59,7 +58,7 @@ async function start(Job: Any, names: readonly string[]) {
           .catch(({ name }: Error) => name),
       ),
     );
-  return { cluster, options, client, runAll, [Symbol.dispose]: () => cluster.dispose() };
+  return { cluster, options, client, runAll };
 }
 
 describe.each([
@@ -70,7 +69,7 @@ describe.each([
   ['onSave', 'alarm'],
 ])('with %s, a reply by a %s', (kind, how) => {
   slowExcept(it, 1).each([0, 3_000])('outlasts a drain, if it is deferred after %i ms', async (beforeMs) => {
-    using lab = await start(JOBS[kind], [A, B]);
+    const lab = await start(JOBS[kind], [A, B]);
     const answers = lab.runAll(how, beforeMs);
     await lab.cluster.advance(100);
     let hasStopped = false;
@@ -84,7 +83,7 @@ describe.each([
   });
 
   it('outlasts a drain of all hosts at once', async () => {
-    using lab = await start(JOBS[kind], [A, B]);
+    const lab = await start(JOBS[kind], [A, B]);
     const answers = lab.runAll(how);
     await lab.cluster.advance(100);
     await lab.cluster.run(Promise.all([A, B].map((name) => lab.cluster.node(name).stop({ drain: 20_000 }))));
@@ -94,7 +93,7 @@ describe.each([
 
 slowExcept(describe, 0).each(['state', 'onSave'])('with %s, a reply that needs another call', (kind) => {
   it.each([C, A])('gets that call from %s during a drain', async (from) => {
-    using lab = await start(JOBS[kind], [A, B]);
+    const lab = await start(JOBS[kind], [A, B]);
     const answers = lab.runAll('call');
     await lab.cluster.advance(100);
     const stopped = lab.cluster.node(A).stop({ drain: 20_000 });
@@ -105,7 +104,7 @@ slowExcept(describe, 0).each(['state', 'onSave'])('with %s, a reply that needs a
   });
 
   it('outlasts a rebalance', async () => {
-    using lab = await start(JOBS[kind], [A]);
+    const lab = await start(JOBS[kind], [A]);
     const answers = lab.runAll('call');
     await lab.cluster.start(B, lab.options);
     await lab.cluster.advance(20_000);
@@ -117,7 +116,7 @@ slowExcept(describe, 0).each(['state', 'onSave'])('with %s, a reply that needs a
     ['the limit of the drain', 4_000, Infinity],
     ['the timeout of its caller', 600_000, 4_000],
   ])('and never comes holds a drain only until %s', async (_, drain, timeout) => {
-    using lab = await start(JOBS[kind], [A, B]);
+    const lab = await start(JOBS[kind], [A, B]);
     for (const key of KEYS)
       lab
         .client(key, { timeout })
@@ -160,14 +159,14 @@ describe.each(['state', 'onSave'])('with %s, keys that always owe a reply', (kin
   }
 
   it.each([30_000, 200])('leave in a drain of %i ms, and fail no call', async (drain) => {
-    using lab = await start(Job, [A, B]);
+    const lab = await start(Job, [A, B]);
     const stop = () => lab.cluster.run(lab.cluster.node(A).stop({ drain }), { withinMs: 8_000 });
     expect(await during(lab, KEYS, stop)).toEqual(new Set([A, B]));
   });
 
   if (isDeep || kind === 'onSave')
     it('move in a rebalance, and fail no call', { tags: 'slow' }, async () => {
-      using lab = await start(Job, [A]);
+      const lab = await start(Job, [A]);
       // Most shards have such a key, so the others are not enough.
       const keys = Array.from({ length: 1_000 }, (_, at) => `k${at}`);
       const join = () => lab.cluster.start(B, lab.options).then(() => lab.cluster.advance(10_000));
@@ -191,7 +190,7 @@ describe('a loop with retry', () => {
     ['freezes', 'pause', { timeout: 500 }],
     ['freezes, with the default timeout', 'pause', {}],
   ] as const)('opens its stream if the host %s', async (_, fault, options) => {
-    using lab = await start(Room, [A, B]);
+    const lab = await start(Room, [A, B]);
     const first = async (key: string) => {
       for await (const value of lab.client(key, { retry: true, ...options }).visits()) return value;
     };
@@ -201,7 +200,7 @@ describe('a loop with retry', () => {
   });
 
   it('does not commit twice if the host has committed the call, and could not answer', async () => {
-    using lab = await start(Room, [A, B]);
+    const lab = await start(Room, [A, B]);
     let crashes = 0;
     const { storage } = lab.options as Any;
     for (const name of ['save', 'append']) {
@@ -220,7 +219,7 @@ describe('a loop with retry', () => {
   });
 
   it('keeps its timeout for the items', async () => {
-    using lab = await start(Room, [A, B]);
+    const lab = await start(Room, [A, B]);
     const loop = async () => {
       for await (const _ of lab.client('k', { retry: true, timeout: 500 }).visits());
     };

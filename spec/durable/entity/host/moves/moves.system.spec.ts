@@ -13,6 +13,7 @@ import {
 import { runtimeOf } from '../../../../../src/node.ts';
 import { SimCluster } from '../../../../../src/testing/index.ts';
 import { openNodes } from '../../../../support/nodes.ts';
+import { startEach } from '../../../../support/simulated.ts';
 
 const [A, B] = ['a@a.sim', 'b@b.sim'] as const;
 const KEYS = Array.from({ length: 20 }, (_, at) => `k${at}`);
@@ -90,8 +91,7 @@ describe('a node that stops', () => {
   const names = [A, B, 'c@c.sim'];
   async function counted(cluster: SimCluster, options: EntityOptions) {
     const Count = counter(options);
-    for (const name of names) await cluster.start(name, { entities: [Count], discovery: hosts(names) });
-    await cluster.advance(20_000);
+    await startEach(cluster, names, () => ({ entities: [Count], discovery: hosts(names) }), 20_000);
     const add = (key: string) => cluster.node(B).client(Count(key), { timeout: 60_000 }).add();
     const addAll = () => cluster.run(Promise.all(KEYS.map(add)), { withinMs: 60_000 });
     await addAll();
@@ -158,8 +158,7 @@ it.each([45, 125, 225])(
     await using cluster = new SimCluster({ seed: 5, latencyMs: 20, record: false });
     const Count = counter({ storage: copies(2) });
     const names = [A, B, 'c@c.sim'];
-    for (const name of names) await cluster.start(name, { entities: [Count], discovery: hosts(names) });
-    await cluster.advance(14_000);
+    await startEach(cluster, names, () => ({ entities: [Count], discovery: hosts(names) }), 14_000);
     const keys = Array.from({ length: 100 }, (_, at) => cluster.node(A).client(Count(`k${at}`)));
     await cluster.run(Promise.all(keys.flatMap((key) => [key.add(), key.save()])));
     const stopped = cluster.node(names[2]!).stop({ drain: 20_000 });

@@ -1,7 +1,7 @@
 /** Only a call of the running handler keeps its key from answering, so only such calls make a deadlock. */
 import { describe, expect, it } from 'vitest';
 import { entity, entityAt, memory } from '../../../../../src/index.ts';
-import { openCluster } from '../../../../support/simulated.ts';
+import { openCluster, startEach } from '../../../../support/simulated.ts';
 import { slowExcept } from '../../../../support/slow.ts';
 
 const KEYS = ['ada', 'ben'];
@@ -82,8 +82,7 @@ slowExcept(describe, 0, 1, 2).each([
     const Pair = kind === 'state' ? entity('pair', { state: { count: 0 } }, setup) : entity('pair', setup);
     const storage = memory();
     const names = ['a@a.sim', 'b@b.sim'].slice(0, nodes);
-    for (const name of names) await cluster.start(name, { entities: [Pair], storage });
-    await cluster.advance(nodes === 1 ? 1_000 : 15_000);
+    await startEach(cluster, names, { entities: [Pair], storage }, nodes === 1 ? 1_000 : 15_000);
     const node = cluster.node(names[0]!);
     const places = await cluster.run(Promise.all(KEYS.map((key) => node.locate(Pair(key)))));
     expect(new Set(places.map((place) => place.node)).size).toBe(nodes);

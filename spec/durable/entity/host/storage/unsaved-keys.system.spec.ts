@@ -6,7 +6,7 @@ import { shardOf, shardsOf } from '../../../../../src/durable/storage/contract/s
 import { entity } from '../../../../../src/index.ts';
 import { Database } from '../../../../../src/testing/explore/database.ts';
 import { converged, SimCluster } from '../../../../../src/testing/index.ts';
-import { openCluster } from '../../../../support/simulated.ts';
+import { onFirst, openCluster, startEach } from '../../../../support/simulated.ts';
 
 const SHARDS = shardsOf(false);
 
@@ -34,8 +34,8 @@ async function start() {
   const opens = { answerMs: 0 };
   const { open } = storage;
   storage.open = (...args) => open(...args).then((opened) => sleep(opens.answerMs).then(() => opened));
-  const giver = await cluster.start('a@a.sim', { entities: [Counter], storage });
-  const caller = await cluster.start('z@z.sim');
+  const onGiver = onFirst({ entities: [Counter], storage });
+  const [giver, caller] = await startEach(cluster, ['a@a.sim', 'z@z.sim'], onGiver);
   await cluster.until(converged, { withinMs: 60_000 });
   const counter = caller.client(Counter('a'), { timeout: 60_000 });
   await cluster.run(counter.get());
