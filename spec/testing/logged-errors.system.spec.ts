@@ -28,7 +28,11 @@ const test = (world, options = {}) =>
   });
 
 slowExcept(it, 0, 2, 3, 4).each([
-  ['an alarm', { entities: [Broken] }, /an alarm of mail\/a failed: .*no mail server \(without any fault\)/],
+  [
+    'an alarm',
+    { entities: [Broken] },
+    /alarm "\w+" of mail\/a .*attempt 1.*no mail server \(without any fault\)/,
+  ],
   ['an alarm without a handler', { entities: [mail(() => {})] }, /mail\/a has no handler for its alarm/],
   [
     'a cast to a missing method',

@@ -107,7 +107,7 @@ export const NETWORK_WARNINGS = {
    */
   HANDSHAKE_FAILED: ['warn', 'handshake', 'minute'],
   /**
-   * A message, a reply or an item of a stream cannot be sent to another node or to browsers. It is too large,
+   * A message or a reply cannot be sent to another node, or an item of a stream to browsers. It is too large,
    * or has a value that the receiver does not understand, as an Erlang node does not understand a `Date`.
    * Send plain data, or smaller messages; the line says what is wrong. For a reply, the caller gets an error
    * although the method has run. A reply also fails if the waiting replies exceed `limits.unsentBytes`.

@@ -147,14 +147,20 @@ export class KeyAlarms {
 
   /** Returns whether an alarm was ringing. With a storage, it is repeated then. */
   crashed(reason: unknown): boolean {
-    const { alarms, storage } = this.#owner;
+    const { alarms, storage, definition } = this.#owner;
     const alarm = this.#alarms?.attempted;
     if (alarm === undefined) {
       if (this.#isStartedForAlarm) alarms.startFailed(this.#life.key);
       return false;
     }
     this.#alarmFailed(alarm, reason);
-    if (storage !== undefined) this.#logRepeat(alarm);
+    if (storage !== undefined)
+      this.#life.system.logger.infoOncePerHour(
+        'process',
+        'alarm repeated',
+        this.#failureText(alarm),
+        definition.name,
+      );
     alarms.set(this.#life.key, this.#life.clock.wallMs());
     return true;
   }
@@ -254,10 +260,10 @@ export class KeyAlarms {
 
   /** For a handler that has failed, if the process goes on. */
   repeat(name: string, error: unknown): void {
-    const line = `an alarm of ${this.#life.fullKey} failed: ${describeThrown(error)}`;
-    this.#life.report('ALARM_FAILED', line, { thrown: error });
     this.#alarmFailed(name, reasonOf(error));
-    this.#logRepeat(name);
+    this.#life.report('ALARM_FAILED', `${this.#failureText(name)}: ${describeThrown(error)}`, {
+      thrown: error,
+    });
     this.#alarms!.attempted = undefined;
     this.#alarms!.failed();
     this.forgetFailures();
@@ -269,11 +275,10 @@ export class KeyAlarms {
     this.#life.system.telemetry.count(`entity.alarm_failed.${definition.name}`);
   }
 
-  #logRepeat(name: string): void {
-    const { alarms } = this.#owner;
-    const line = `the alarm "${name}" of ${this.#life.fullKey} has failed in attempt ${alarms.failing.attempts(this.#life.key, name)}, and is repeated. \`beamish entities\` lists the failing alarms`;
-    const { system, definition } = this.#life;
-    system.logger.infoOncePerHour('process', 'alarm repeated', line, definition.name);
+  #failureText(name: string): string {
+    const { key, fullKey } = this.#life;
+    const attempt = this.#owner.alarms.failing.attempts(key, name);
+    return `the alarm "${name}" of ${fullKey} has failed in attempt ${attempt}, and is repeated`;
   }
 
   /** Tells the host which alarms no longer fail or are stuck. Call this after each change of the alarms. */
