@@ -11,7 +11,7 @@ import { BEAT_MS } from '../placement/failure-detector.ts';
 import { FailingAlarms } from './failing-alarms.ts';
 import type { Pacer } from './pacer.ts';
 
-/** The search of the storage finds an alarm in time if it is this far away. */
+/** The search of the storage finds an alarm in time if it is this far away, which is twice its `ASK_MS`. */
 const FAR_MS = 120_000;
 /** With more keys in `times`, a far alarm is left to that search. */
 const MAX_TIMES = 20_000;
@@ -67,6 +67,7 @@ export class AlarmStarts {
   readonly stuckSends = new Map<string, readonly StoredTask[]>();
   /** When this host last got shards, in milliseconds since 1970. Earlier alarms may have rung elsewhere. */
   claimedMs = Number.NEGATIVE_INFINITY;
+  /** By key. `../tasks/recovery/failed-writes.ts` sets the entries. */
   readonly lostWrites = new Map<string, LostWrites>();
   readonly failing: FailingAlarms;
   readonly #host: Host;

@@ -21,7 +21,8 @@ export const isSchedule = (at: AlarmTime | undefined): at is Schedule =>
 
 /**
  * Begins the id of an alarm that a handler with a cause has set with a delay. After a restore, that handler
- * runs at another time, so the id alone must name the alarm, and fires only once.
+ * runs at another time, so the id alone must name the alarm, and fires only once. It is stored, and no other
+ * id begins with it, because those are Base64URL.
  */
 const DELAYED = '~';
 

@@ -12,7 +12,8 @@ const MINUTE_MS = 60_000;
 const DAY_MS = 86_400_000;
 
 /**
- * Returns the first time after this one, in milliseconds since 1970. Undefined if there is none.
+ * Returns the first time after this one, in milliseconds since 1970. Undefined if there is none. Commit
+ * points call it with stored schedules, so it must not throw for any that `checkSchedule` has ever accepted.
  *
  * A schedule for every hour keeps its rhythm when the clocks change. Any other schedule names times of day,
  * and each of them fires once. `croner`'s own rule for such times omits steps, as in `0 2-14/12 * * *`, and

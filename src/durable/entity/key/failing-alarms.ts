@@ -6,6 +6,7 @@ import type { Clock } from '../../../core/platform/clock.ts';
 import { backoffMs } from '../../../core/platform/wait.ts';
 import { cut } from '../../../core/term/print.ts';
 
+/** The docstring of `self.onAlarm()` promises these two pauses. */
 const FIRST_PAUSE_MS = 1_000;
 const LONGEST_PAUSE_MS = 60_000;
 const ERROR_CHARACTERS = 200;
@@ -42,6 +43,7 @@ export class FailingAlarms {
     this.#byKey.set(key, (this.#byKey.get(key) ?? new Map()).set(name, failure));
   }
 
+  /** `deaths/key-deaths.ts` takes a count above 0 as proof that the OS process has survived the alarm. */
   attempts(key: string, name: string): number {
     return this.#byKey.get(key)?.get(name)?.attempts ?? 0;
   }

@@ -46,6 +46,7 @@ export interface FeedOwner {
   readonly hasStorage: boolean;
   readonly clock: Clock;
   readonly life?: Life;
+  /** The id of a writer. It becomes a part of positions, so `POSITION` allows only word characters. */
   makeId(): string;
 }
 

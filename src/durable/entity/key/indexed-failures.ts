@@ -12,6 +12,7 @@ import { type StoredTask, whyNoBulkRerun } from '../../storage/formats/stored-ta
 
 export const hasFailed = ({ status }: StoredTask): boolean => status === 'failed';
 
+/** These texts, and that of `startOfFailures`, are hashed into stored entries, so they must not change. */
 export const failureTermsOf = (entity: string): [rerunnable: Term, other: Term] => [
   termOf(entity, 'failed, with input'),
   termOf(entity, 'failed, without rerun'),
@@ -22,7 +23,10 @@ export const startOfFailures = (entity: string): Ordered => termOf(entity, 'fail
 export const sortKeyOfFailure = (entity: string, key: string, { stoppedMs = 0 }: StoredTask): Ordered =>
   startOfFailures(entity) + encodePart(stoppedMs)! + bytesOfKey(key);
 
-/** @param entry - that of the indexed fields, if there are any */
+/**
+ * Each write and the background indexer call this. An error would fail the write.
+ * @param entry - that of the indexed fields, if there are any
+ */
 export function withFailures(
   entity: string,
   key: string,

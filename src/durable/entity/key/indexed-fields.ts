@@ -47,6 +47,7 @@ export function textOf(value: unknown): string | undefined {
   return isComparable && !Number.isNaN(value) ? `${type} ${value}` : undefined;
 }
 
+/** Cursors, which clients keep, have a hash of this text and of `textOf`. */
 export const typeOf = (value: unknown): string => Object.prototype.toString.call(value);
 
 export const sortedAs = (value: unknown): Ordered => encodeValue(value) ?? encodeKey('', null);

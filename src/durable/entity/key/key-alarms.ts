@@ -6,6 +6,8 @@
  * 1. `begin`, and nothing more if that returns false. Then `callHandler`, as a handler of the key.
  * 2. After a success: `done`, and `attemptEnded` when that is committed or saved.
  * 3. After a failure: `repeat`, unless the process ends. Its host then calls `crashed`.
+ *
+ * With `state`, `set`, `done` and `clear` run inside a commit point, so they must not throw.
  */
 import { describeReason, describeThrown, reasonOf } from '../../../core/process/index.ts';
 import type { Envelope } from '../../storage/formats/envelope.ts';

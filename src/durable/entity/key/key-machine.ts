@@ -47,7 +47,7 @@ import { LEASE_MS } from '../placement/failure-detector.ts';
 export type Phase =
   'absent' | 'awaiting state' | 'awaiting lease' | 'opening' | 'running' | 'leaving' | 'sending';
 
-/** `onStop` gets this word as its reason. */
+/** `onStop` gets this word as its reason, and the process exits with `{shutdown, Word}`. */
 export type Leave = (typeof LEAVES)[number];
 export const LEAVES = [
   'idle',
@@ -60,7 +60,10 @@ export const LEAVES = [
   'fenced',
 ] as const;
 
-/** Whether a host will send the state of a key. `runs`: it runs the key, but not for the host that asks. */
+/**
+ * Whether a host will send the state of a key. `runs`: it runs the key, but not for the host that asks. These
+ * words go to other hosts, and `../host/protocol.ts` lists them too.
+ */
 export type Sending = 'sends' | 'runs' | 'none';
 
 export type Answer = Sending | 'no answer';

@@ -31,6 +31,7 @@ export class Keys<Process = unknown> {
     this.traits = traits;
   }
 
+  /** Step a machine only through this method, which keeps `machines` and `waiting` up to date. */
   step(key: string, event: KeyEvent, { nowMs, isStopping }: Moment): ActionOfKey[] {
     const { entity, traits, machines, waiting } = this;
     const machine = machines.get(key) ?? new KeyMachine<Process>();

@@ -27,12 +27,14 @@ export class NewerKeys {
     this.#owner = owner;
   }
 
+  /** The host reports `unreadable` to the coordinator, which moves such a shard to newer code. */
   add(key: string, error: string): void {
     this.#owner.holdings.unreadable.add(this.#owner.shardOf(key));
     this.#errors.set(key, error);
     if (this.#errors.size > KEPT_KEYS) this.#errors.delete(this.#errors.keys().next().value!);
   }
 
+  /** The shard stays `unreadable`, because it may have more such keys than are kept here. */
   forget(key: string): void {
     this.#errors.delete(key);
   }

@@ -31,6 +31,7 @@ export class Origin {
     return origins.run(this, code);
   }
 
+  /** `PendingCalls` calls it when a call that has this origin ends. The scope of a step overrides it. */
   callEnded(_call: PendingCall, _hasFailed: boolean, _outcome: unknown): void {}
 }
 

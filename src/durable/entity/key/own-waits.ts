@@ -27,7 +27,10 @@ export interface WaitingKey extends Life {
   readonly call: PendingCall | undefined;
 }
 
-/** Takes the place of the caller's timeout if there is none, or if it is unknown. */
+/**
+ * Takes the place of the caller's timeout if there is none, or if it is unknown. In `../host/keys/`, it also
+ * decides when a handler counts as long, and limits the wait of a move for deferred replies.
+ */
 export const PATIENCE_MS = 30_000;
 /** How often it looks whether a read must fail. */
 const LOOK_MS = 250;

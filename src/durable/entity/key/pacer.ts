@@ -60,6 +60,7 @@ export class Pacer {
     return this.#open.count < AT_STORAGE && this.#queues.every(([calls]) => calls!.length === 0);
   }
 
+  /** `work` must not throw, or no further work begins. Nothing awaits it. */
   add(lane: Lane, rank: Rank, work: () => void): void {
     this.#queues[LANES.indexOf(lane)]![RANKS.indexOf(rank)]!.push(work);
     this.#waiting += 1;

@@ -12,6 +12,7 @@ import type { Origin } from './origins.ts';
 export interface StrictChecks {
   /**
    * Called for each warning. It may keep the text as a mistake, for which a handler of the key then fails.
+   * It must not throw, because timers and commit points warn too.
    * @param hasLine - whether the text names the user's line already
    */
   beforeWarning(life: Life, code: WarningCode, text: string, hasLine: boolean): void;

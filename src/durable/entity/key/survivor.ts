@@ -2,6 +2,9 @@
  * Chooses or merges the state of a key from those of its earlier processes and of the storage. Both kinds of
  * state call this when they load. A state that a process hands over `isStored` if the storage has accepted
  * it, and `isFenced` if the storage has refused it, because another process had opened the key.
+ *
+ * The host calls it too, without a process: for the states that it passes on, and to merge those of
+ * `copies()`. So nothing here may wait.
  */
 import { isPlain } from '../../../core/checks.ts';
 import { messageOf } from '../../../core/errors.ts';
@@ -107,6 +110,7 @@ function merged(
   // A process that was replaced has not seen the latest changes of the alarms.
   const current = ours.isFenced ? others : ours;
   const alarms = !ours.isFenced === !others.isFenced ? mergeAlarms(ours, others) : alarmsIn(current);
+  // A merge loses each field of `Envelope` that the result below does not name.
   const { lists } = withReceiptsOf(current, current === ours ? others : ours);
   return {
     ...(lists && { lists }),

@@ -3,7 +3,8 @@ import type { RunStatus, Succeeded } from '../../storage/formats/stored-tasks.ts
 
 /**
  * What `beamish tasks` does. `repeat` is `retry --force`, and `confirm` is `retry --committed`. `end` is
- * `cancel --force`, which fails a run without its body.
+ * `cancel --force`, which fails a run without its body. Add a new command to `COMMANDS` in
+ * `../../remote-functions.ts` too. Commands and their answers pass between nodes of different releases.
  */
 export type TaskCommand = 'retry' | 'repeat' | 'confirm' | 'cancel' | 'end';
 

@@ -33,6 +33,7 @@ export const deletedFrom = (state: object, options: Definition['options']): Pick
 /** For a state that is replaced as a whole: each field that the new one lacks gets its default. */
 export const withoutDeleted = ({ deleted: _, ...envelope }: Envelope): Envelope => envelope;
 
+/** `upgrade` may change `saved.state`. Merges, queries and index entries call this too, not only starts. */
 export function upgraded(
   saved: Envelope | undefined,
   { version = 1, upgrade, state: defaults }: Definition['options'],
@@ -141,7 +142,7 @@ function unusedField(result: Fields, { before, defaults, run }: Upgrading): stri
   return [...unread][0];
 }
 
-/** Newer code has stored the key. */
+/** Newer code has stored the key. The host knows it by this class (`newer-keys.ts`), so do not wrap it. */
 export class NewerStateError extends Error {}
 
 export function whyTooNew(

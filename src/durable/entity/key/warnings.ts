@@ -8,6 +8,7 @@ export type Site = Error;
 
 export const here = (): Site => new Error();
 
+/** The groups are the file, the row and the column. `../strict/` and the simulation use them too. */
 export const FRAME = /^\s*at (?:async )?(?:.*? \((?=.*\)$))?(.+):(\d+):(\d+)\)?$/;
 /** A longer line is minified code, in which only the column tells places apart. */
 const MAX_COLUMN = 200;
@@ -18,7 +19,7 @@ export function placeOf({ stack = '' }: Site): { readonly text: string; readonly
     const [, file = 'node:', row, column] = FRAME.exec(line) ?? [];
     return file.startsWith('node:') ? [] : [{ file, row, column }];
   });
-  // The package is one file, and its source is one folder.
+  // The package is one file, and its source is one folder. The pattern is the path of the file of `here`.
   const ours = frames[0]?.file.replace(/durable[\\/]entity[\\/]key[\\/]warnings\.ts$/, '') ?? '';
   const user = frames.find(({ file }) => !file.startsWith(ours));
   const places = (user === undefined ? frames : [user]).map(

@@ -16,7 +16,10 @@ export class Feeds {
     return state;
   }
 
-  /** Gives the readers the events that are saved now. Returns false if the state has left out a feed. */
+  /**
+   * Gives the readers the events that are saved now. Returns false if the state has left out a feed. `state`
+   * must be the very object that `capture` has returned.
+   */
   release(state: object): boolean {
     const numbers = this.#contents.get(state) ?? [];
     for (const [at, number] of numbers.entries()) if (number !== undefined) this.all[at]!.release(number);

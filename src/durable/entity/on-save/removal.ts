@@ -87,6 +87,7 @@ export class Removal {
     return currentOrigin()?.pid !== this.#owner.life.process.pid;
   }
 
+  /** Call this in `self.remove()` before any `await`, or the user's code does not get the label. */
   remove(write: Write): Promise<void> {
     const owner = this.#owner;
     const handler = owner.isInHandler() || this.#isForeign ? owner.handler : undefined;

@@ -283,7 +283,10 @@ export class SavedState implements KeyState, SelfOwner, AlarmRunner, DeathStore,
 
   // ---- Writes ----
 
-  /** Returns the current state for `#write`. Unlike `#readEnvelope`, it notes which events are in it. */
+  /**
+   * Returns the current state for `#write`. Unlike `#readEnvelope`, it notes which events are in it. Pass
+   * this object on, and no copy: `feeds.ts` knows it by its identity.
+   */
   #envelope(): Envelope {
     return this.#feeds?.capture(() => this.#readEnvelope()) ?? this.#readEnvelope();
   }

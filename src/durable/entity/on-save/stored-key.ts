@@ -30,7 +30,10 @@ interface StoredKeyOptions {
 
 const codec = new StateCodec();
 
-/** Returns undefined for a state that only the user's own storage can encode. It always counts as changed. */
+/**
+ * Returns undefined for a state that only the user's own storage can encode. It always counts as changed. A
+ * process that ends saves no change of a field that is missing here.
+ */
 function hashOf({ state, version, alarms, moreAlarms, schedules, deaths }: Envelope): number | undefined {
   try {
     const times = Object.entries(alarms).sort();

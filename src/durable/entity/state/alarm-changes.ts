@@ -1,4 +1,4 @@
-/** The changes of a key's alarms, which wait for their commit point. */
+/** The changes of a key's alarms. They wait here for their commit point, because `KeyAlarms` has no undo. */
 import type { Envelope } from '../../storage/formats/envelope.ts';
 import { ALARMS, fromKept } from '../../storage/formats/stored-alarms.ts';
 import type { AlarmTime } from '../key/alarms.ts';

@@ -48,7 +48,7 @@ const HEAVY_PAGE_ROWS = 16;
 
 const weightOfEvent = (event: unknown): number => 16 + weightOf(event);
 
-/** Its rows are `[event, writer]`, by the number of the event. */
+/** Its rows are `[event, writer]`, by the number of the event. This name is stored. */
 export const tableOfFeed = (feed: string): string => `${RESERVED}feed/${feed}`;
 
 /** See `access/`. */
@@ -371,6 +371,7 @@ export class AppendedFeed<T> extends EventFeed<T> implements PagedFeed<T> {
       return {
         name,
         first,
+        // `feeds.ts` takes a `keep` beside `paged` as the sign that the weight has paged the feed.
         ...(this.#isPagedByWeight && { keep: keep ?? DEFAULT_KEEP }),
         paged: { first: pages.first, writers: writers.filter(([, from]) => from <= committed) },
       };

@@ -23,7 +23,8 @@ interface Moves {
 }
 
 /**
- * Returns the objects that the earlier state had nowhere, if there are any.
+ * Returns the objects that the earlier state had nowhere, if there are any. The end of the handler copies
+ * exactly these (`detach.ts`). `../define.ts` checks the option `state` with it too.
  * @throws EncodeError
  */
 export function audit(

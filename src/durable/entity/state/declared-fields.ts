@@ -18,6 +18,7 @@ import type { Definition } from '../key/definition.ts';
 
 type Fields = Record<string, unknown>;
 
+/** Records store this as JSON, and hosts and queries of other releases read it. */
 export interface FieldSet {
   readonly version: number;
   /** The type of each default, by the name of its field. */

@@ -5,7 +5,8 @@ import type { Originals } from './originals.ts';
 import { capture, copyFrom, restore, type Shadow } from './shadow.ts';
 
 /**
- * Puts the copies into the state, and returns its new shadow. The other objects keep their identity.
+ * Puts the copies into the state, and returns its new shadow. The other objects keep their identity. A
+ * handler ends with this after its commit point, so it must not throw or change what is stored.
  * @param shadow - of the state as it is
  * @param before - an earlier shadow of the same place. A part that it shares needs no copy
  */

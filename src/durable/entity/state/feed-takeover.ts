@@ -2,6 +2,7 @@
 import { isPlain } from '../../../core/checks.ts';
 import type { FeedState } from '../key/feed-interface.ts';
 
+/** Old stored states have these names, so they must not follow a change of `FeedState`. */
 const FEED_STATE = ['first', 'events', 'writers'] as const;
 
 function isFeedState(value: unknown): value is FeedState<unknown> {

@@ -82,7 +82,10 @@ export class Feeds implements Part {
     return feed as EventFeed<T>;
   }
 
-  /** Adds an event to a feed of a task, which keeps all until `clear`, or the last `keep`. */
+  /**
+   * Adds an event to a feed of a task, which keeps all until `clear`, or the last `keep`. Call this and
+   * `clear` only at a commit point.
+   */
   append(name: string, event: unknown, keep = KEEP_ALL): void {
     if (this.#find(name) === undefined) this.#all.push(new AppendedFeed(this.#owner, this.#access, name));
     const feed = this.#find(name)!;

@@ -12,6 +12,7 @@ import type { Lease } from '../key/life.ts';
 export interface Output {
   /** Called just before it enters the queue. It may add to the commit point that the output waits for. */
   atCommit?(): void;
+  /** Must not throw: the writer sends the whole queue in one loop, and catches nothing. */
   send(): void;
   /** Called instead of `send`, with the reason of the failure. After an undo, there is none. */
   drop?(reason: unknown): void;
@@ -138,6 +139,10 @@ export class Gate {
     this.#release();
   }
 
+  /**
+   * Drops the queue. The held outputs stay until their commit point or undo, because the `drop` of a
+   * `sendAfter()` cancels a timer that the running handler may await.
+   */
   fail(reason: unknown): void {
     this.#failure ??= { reason };
     while (this.#queue?.length) this.#queue.shift().output.drop?.(reason);

@@ -97,6 +97,7 @@ export class Handlers {
     return (this.#origin ?? this.#lastOrigin)?.isCurrent === true;
   }
 
+  /** There is room for one watcher, and `Access` takes it. */
   watch(watcher: HandlerWatcher): void {
     this.#watcher = watcher;
   }

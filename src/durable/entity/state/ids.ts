@@ -24,6 +24,7 @@ interface Maker {
 /** How often each handler has asked for the same id. */
 const uses = new WeakMap<Handler, Map<string, number>>();
 
+/** A restored backup must get the same ids under a later release, so keep this hash and its inputs. */
 export const idFrom = (text: string): Buffer => hash('sha256', text, 'buffer').subarray(0, ID_BYTES);
 
 /**

@@ -6,6 +6,7 @@ import type { Life } from '../key/life.ts';
 const FIRST_PAUSE_MS = 20;
 const LONGEST_PAUSE_MS = 1_000;
 
+/** The old process awaits this before it ends. The count is on each call, which outlives that process. */
 export async function pauseBeforeRepeats(life: Life): Promise<void> {
   const { mailbox, extras } = life.process;
   const waiting = Array.from({ length: mailbox?.length ?? 0 }, (_, at) => mailbox!.at(at));

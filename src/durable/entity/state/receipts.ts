@@ -86,6 +86,7 @@ export class Receipts {
     if (this.#ahead?.delete(id) && this.#ahead.size === 0) this.#ahead = undefined;
   }
 
+  /** No undo takes this back, and the caller must ask for the write. */
   add(receipt: Receipt): void {
     this.#known ??= new Map();
     this.#known.set(receipt.id, receipt);

@@ -1,4 +1,4 @@
-/** Checks a handler that goes on using its key after `self.remove()`. */
+/** Checks a handler that goes on after `self.remove()`. It runs just before the commit, which it may fail. */
 import { isDeepStrictEqual } from 'node:util';
 import type { Life } from '../key/life.ts';
 import { copyFrom, isEqual, type Shadow } from './shadow.ts';

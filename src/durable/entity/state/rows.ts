@@ -26,7 +26,7 @@ import { type Change, DELETED, type Listing, merged, pageOf, type Row, rowsIn } 
 import type { Part } from './transaction.ts';
 import { bytesOf, weightOf } from './weight.ts';
 
-/** The names of Beamish's own tables begin with it. */
+/** The stored names of Beamish's own tables begin with it, as does `KEPT`. The tools hide tables by it. */
 export const RESERVED = 'beamish.';
 /** Each write has the names of all tables. */
 const MAX_TABLES = 1_000;

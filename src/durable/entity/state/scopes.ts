@@ -4,7 +4,9 @@ import { Origin } from '../key/origins.ts';
 
 /** One attempt of a step, or one stream. What it leaves behind when it has ended is other code. */
 export class StepScope extends Origin {
-  /** Set when the attempt is given up. Its later `self.commit()` calls fail with this error. */
+  /**
+   * Set by `../tasks/` when the attempt is given up. Its later `self.commit()` calls fail with this error.
+   */
   givenUp: Error | undefined;
   #open = 0;
 

@@ -34,7 +34,7 @@ const weightOfText = (text: string): number =>
   text.length > LONG_TEXT && WIDE.test(text) ? 2 * text.length : text.length;
 
 /**
- * Of a value that can be stored.
+ * Of a value that can be stored. Lists and feeds subtract the result later, so it must always be the same.
  * @param withBuffers - false leaves out the bytes of buffers, which take memory outside of the heap
  * @param around - pass `[]` for a value that may contain itself, which then throws
  */

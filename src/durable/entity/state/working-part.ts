@@ -16,10 +16,13 @@ export interface WorkingPart extends Part {
   readonly wakeMs: number | undefined;
   /** An estimate of the part's heap, in bytes. */
   readonly weight: number;
-  /** Returns the part's entries in the head of the key. These wake the key, and the tools list them. */
+  /**
+   * Returns the part's entries in the head of the key. These wake the key, and the tools list them. A write
+   * may ask while a handler awaits, so leave out what is not committed.
+   */
   stored(): readonly StoredTask[];
   /** Called when the wall clock has jumped, for example because the machine has slept. */
   restartTimer(): void;
-  /** Gives up all work, because the process ends. */
+  /** Gives up all work, because the process ends. It may be called twice. */
   close(): void;
 }

@@ -31,7 +31,11 @@ export interface WriteSource {
   failed(error: unknown): void;
 }
 
-/** How long a change of `requestSoon` waits for another write. The tools lag behind by this time. */
+/**
+ * How long a change of `requestSoon` waits for another write. The tools lag behind by this time. Keep it
+ * below `FIRST_PAUSE_MS` of `../stateful/held-receipts.ts`, after which a receiver's question forces the
+ * write.
+ */
 const SOON_MS = 900;
 
 export class Writer {

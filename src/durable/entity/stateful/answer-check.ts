@@ -14,7 +14,8 @@ import type { Life } from '../key/life.ts';
 const codec = new StateCodec();
 
 /**
- * Returns a copy of the result of a method.
+ * Returns a copy of the result of a method, or of a deferred reply, which any code may give. `call.ts` treats
+ * only an `EncodeError` as an answer that cannot be sent.
  * @param caller - undefined for a cast or a message, whose result nobody gets
  * @throws EncodeError if the caller could not get it
  */

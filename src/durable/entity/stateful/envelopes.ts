@@ -63,7 +63,8 @@ export function openState(key: StoredParts, loaded: Envelope | undefined): void 
 
 /**
  * Returns the envelope of the last commit, or undefined to remove the key from the storage. The feeds and
- * rows count what they return as handed over, so do not discard the result.
+ * rows count what they return as handed over, so do not discard the result. A handler may be awaiting
+ * meanwhile, so read only what is committed, and never `transaction.value`.
  * @param isWhole - false if the storage appends, and so needs only the new events and rows
  */
 export function envelopeOf(key: StoredParts, isWhole: boolean): Envelope | undefined {

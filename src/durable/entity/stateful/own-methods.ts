@@ -55,7 +55,9 @@ export const SYSTEM_MESSAGES: SystemMessages = new Map(
  * - `MAY_REPEAT`: a receiver asks whether it must still hold the receipts of this key's messages.
  * - `CHILD_METHODS`: the messages between a run and a run in another key that it has called, its *child*.
  *
- * The methods of a limiter are not here, because they need the limiter's setup.
+ * The methods of a limiter are not here, because they need the limiter's setup. These handlers get no
+ * receipts, so they must tolerate duplicates, and they must leave the state alone, which their commit points
+ * do not compare. Other releases send these names and arguments too.
  */
 const OWN_METHODS: Readonly<Record<string, (parts: OwnParts, ...args: never[]) => unknown>> = {
   [AWAIT_RUN]: ({ callers }, callId: string) => callers.streams.follow(String(callId)),

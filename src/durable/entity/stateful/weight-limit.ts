@@ -15,6 +15,7 @@ import type { Scale } from '../state/transaction.ts';
 import { leastWeightOf, weightOf, weightOfState } from '../state/weight.ts';
 import type { StoredParts } from './envelopes.ts';
 
+/** Errors here and in `../state/appended-feed.ts` spell it out: a sixth, and twice that as a third. */
 const MAX_SHARE = 1 / 6;
 /** The results take this twice, because the function of a task gets copies. */
 const RESULTS_SHARE = 2 * MAX_SHARE;
@@ -27,6 +28,7 @@ const CLEANUP_SHARE = 1 / 2;
 /** The share of the limit from which heavy feeds become paged. */
 const PAGING_SHARE = 1 / 4;
 
+/** The heap guard of the codec and `postgres()` throw with this name too, so `isTooHeavy` finds them. */
 const LIMIT = 'max-old-space-size';
 
 const megabytes = (bytes: number): string => `${Number((bytes / 2 ** 20).toFixed(1))} MB`;

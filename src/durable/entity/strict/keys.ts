@@ -1,6 +1,7 @@
 /**
  * Turns warnings about a key into errors. Most are noticed in a timer or during a commit, where a throw would
- * end the program or damage the commit. So the mistake waits for a handler that can fail.
+ * end the program or damage the commit. So the mistake waits for a handler that can fail. Only the warnings
+ * of `warn()` come here, and not those of `life.report()`.
  */
 import type { Process } from '../../../core/process/index.ts';
 import type { Life } from '../key/life.ts';

@@ -1,4 +1,4 @@
-/** Finds the user's line in a stack that may lead through Node.js and libraries. */
+/** Finds the user's line in a stack that may lead through libraries, for `strict` and for the simulation. */
 import { fileURLToPath } from 'node:url';
 import { withFrames } from '../../../core/errors.ts';
 import { OWN_FOLDER } from '../../../core/own-files.ts';

@@ -7,7 +7,10 @@ type Fields = Upgrade['before'];
 
 const isFields = (value: unknown): value is Fields => isPlain(value);
 
-/** Returns a text that follows the name of the key. */
+/**
+ * Returns a text that follows the name of the key, which then refuses to load. `before` is a shallow copy, so
+ * it has the nested changes that `upgrade` has made in place.
+ */
 export function mistakeOf({ before, after }: Upgrade, defaults: Fields): string | undefined {
   const lost = nestedLosses(before, after, defaults);
   if (lost.length === 0) return undefined;

@@ -1,6 +1,6 @@
 /**
  * The marks of the steps and alarms of one key, in one process. `key-deaths.ts` and the tasks call this
- * class.
+ * class. `../../outbox/inbox-trials.ts` makes one for each send from SQL, and stores its only list of marks.
  *
  * A trial follows one piece of work from `ask`, through `begin`, to `clear`, `withdraw` or the end of its
  * minute (`CLEARED_MS`). In each phase but `waiting`, the last mark of the work is that of its trial. A

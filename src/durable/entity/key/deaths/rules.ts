@@ -2,6 +2,7 @@
 
 /** Work that has been alive for this time has not caused the earlier deaths. */
 export const CLEARED_MS = 60_000;
+/** The docstring of `self.task()` spells out these counts and the minute, and log lines the minute. */
 export const FATAL_DEATHS = 5;
 const SUSPECT_DEATHS = 2;
 
@@ -12,7 +13,7 @@ const SUSPECT_DEATHS = 2;
 const GATHER_MS = 200;
 const MAX_GATHERINGS = 25;
 
-/** A mark that names no node, and so always counts as a death. */
+/** A mark that names no node, and so always counts as a death. It is stored. */
 export const SOME_NODE = '';
 
 /** The rank of the trial whose death makes the work stuck. */

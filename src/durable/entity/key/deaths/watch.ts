@@ -116,7 +116,7 @@ const turnsByClock = new WeakMap<Clock, Turns>();
 
 export class DeathWatch {
   readonly system: ProcessSystem;
-  /** Names this start of the node. */
+  /** Names this start of the node. It is stored, and other nodes compare it with their `livePeers`. */
   readonly mark: string;
   readonly turns: Turns;
   /**

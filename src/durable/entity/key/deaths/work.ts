@@ -78,7 +78,7 @@ export function* unpacked(stored: StoredDeaths): Generator<StoredDeaths[number]>
   }
 }
 
-/** The tools show a stuck alarm as a task with this name. */
+/** The tools show a stuck alarm as a task with this name, and their commands find the alarm by it. */
 export const taskOfAlarm = (name: string): string => `alarm:${name.toWellFormed()}`;
 
 const nameOf = (work: Work): string =>

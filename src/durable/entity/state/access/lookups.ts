@@ -23,6 +23,7 @@ function holdersIn(shadow: Shadow, viewed: WeakSet<object>, found: Shadow[]): Sh
   return found;
 }
 
+/** `change` must be synchronous, so that the methods are gone when the commit point compares the state. */
 export function withLookups<T>(
   state: Shadow,
   viewed: WeakSet<object>,
