@@ -4,7 +4,7 @@ import type { SaveDetails } from '../index.ts';
 export class AlarmIndex {
   readonly #shards = new Map<number, Map<string, number>>();
 
-  /** Replaces the alarm of a key. @param before - the value of `after` in the last call for this key */
+  /** Replaces the alarm of a key. @param before - must still have the values of this key's last `after` */
   replace(key: string, before: SaveDetails | undefined, after: SaveDetails | undefined): void {
     if (before?.alarm !== undefined) {
       const keys = this.#shards.get(before.shard);

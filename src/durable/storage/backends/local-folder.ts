@@ -75,6 +75,7 @@ export class LocalFolder {
         mkdirSync(root, { recursive: true });
         if (wanted === 'files') mkdirSync(keys);
         else {
+          // The mark must be on the disk first. `sqlite/store.ts` deletes it when the tables exist.
           writeFileSync(creationMarkOf(keys), '');
           syncPathOf(keys);
           createDatabase(keys);

@@ -1,7 +1,7 @@
 /**
  * The storage for one machine. It passes each call on to `sqlite()` or to `files()`, by the kind of its
  * folder (`local-folder.ts`). Nothing is created before a node starts or a key is used, so a build or a test
- * may import the module that calls `local()`.
+ * may import the module that calls `local()`. Tools that only read use `existing`, and never `chosen`.
  */
 import { existsSync, mkdirSync } from 'node:fs';
 import { isAbsolute, resolve } from 'node:path';

@@ -11,6 +11,7 @@ export type MemoryRows = ReadonlyMap<string, SortedMap<string>>;
 
 const decode = (codec: StateCodec, text: string): unknown => codec.decode(Buffer.from(text, 'latin1'));
 
+/** Never changes `before`, which a snapshot may still read, and which stays if a row cannot be encoded. */
 export function rowsAfter(
   codec: StateCodec,
   before: MemoryRows | undefined,

@@ -118,6 +118,7 @@ export function memory(): Storage {
       } else entry.saved = codec.encode(state, appends).toString('latin1');
       if (rows === undefined) tables.delete(entry);
       else tables.set(entry, rows);
+      // `before` is the entry itself, so its shard and alarm change only after this call.
       alarms.replace(key, before, { shard, alarm });
       entry.shard = shard;
       entry.alarm = alarm;

@@ -29,7 +29,10 @@ const BUFFER_BYTES = 16 * 2 ** 20;
 /** What a waiting copy counts at least. A small `Buffer` keeps a part of its pool alive. */
 const MIN_COPY_BYTES = 4_096;
 
-/** Counts the keys, including removed ones, and the bytes of their files. */
+/**
+ * Counts the keys, including removed ones, and the bytes of their files. A restore compares this JSON as text
+ * with that of an older backup, so the fields, their order and the way of counting must stay.
+ */
 export interface Totals {
   readonly keys: number;
   readonly bytes: number;

@@ -3,7 +3,8 @@
  *
  * A backup and a restore (`restore.ts`) take the same steps. They copy one moment of their source into a
  * temporary folder on the target's volume (`sqlite.ts`, `files.ts`), check the copy, sync it (`staging.ts`),
- * and only then rename it. So damage, a full disk or a kill during the copy leave the target as it was.
+ * and only then rename it. So damage, a full disk or a kill during the copy leave the target as it was. A
+ * backup must have neither `open` nor `.origin`, by which a restore recognises a folder that a node has used.
  */
 import {
   existsSync,

@@ -42,7 +42,7 @@ export function realPathOf(path: string): string {
   return path === dirname(path) ? path : join(realPathOf(dirname(path)), basename(path));
 }
 
-/** Returns the logs or folders that only fit the present states. */
+/** Returns the logs or folders that only fit the present states. A restore deletes them. */
 export const companionsOf = (data: string, kind: Kind): string[] =>
   kind === 'SQLite'
     ? ['-wal', '-shm', '-journal'].map((suffix) => realPathOf(data) + suffix)

@@ -73,7 +73,8 @@ const DELETE_DROPPED_ROWS =
   'DELETE FROM entity_rows WHERE number IN (SELECT number FROM entity_tables WHERE key IS NULL)';
 
 /**
- * Writes one commit of a database to a new file, which the caller syncs.
+ * Writes one commit of a database to a new file, which the caller syncs. Do not give the copy a log: a
+ * restore tells a backup from live data by its journal mode.
  *
  * @returns whether the database has the table of states
  * @throws Error if the database is damaged, or this release cannot use it

@@ -14,7 +14,10 @@ const OWNER = /^(\d+)_(.+)-\w{6}$/;
 /** Concurrent syncs share a commit of the file system. More would take all threads from the saves. */
 const PARALLEL = 8;
 
-/** Runs the work with a new private folder in `parent`, and deletes those that killed programs have left. */
+/**
+ * Runs the work with a new private folder in `parent`, and deletes those that killed programs have left.
+ * `parent` must be on the target's volume, because the copy is renamed. A restore moves the old states here.
+ */
 export async function withStaging<T>(parent: string, work: (folder: string) => Promise<T>): Promise<T> {
   await new LastingFolders().make(parent).catch((error: Error) => Promise.reject(error.cause ?? error));
   for (const name of (await list(parent)).filter(isAbandoned)) await discard(join(parent, name));

@@ -63,6 +63,7 @@ export interface Keeper {
   stop(): void;
 }
 
+/** `../backends/local.ts` passes on the abilities of `sqlite()` and `files()` one by one. */
 export interface Abilities {
   /** The `FORMAT` of the copy of this package that has made the storage. `withAbilities` sets it. */
   readonly format?: number;

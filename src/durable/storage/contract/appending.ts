@@ -39,6 +39,7 @@ export interface AppendDetails extends SaveDetails {
   readonly queueLength?: number | undefined;
 }
 
+/** `../backends/local.ts` passes on each method and argument by name, so add new ones there too. */
 export interface AppendingStorage extends Storage {
   /** @param owner - only a host gives it, and only to an arbiter with a sweeper */
   open(key: string, toAppend?: boolean, owner?: Owner): Promise<OpenedToAppend>;

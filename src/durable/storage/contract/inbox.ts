@@ -12,13 +12,15 @@ import type { Heap } from '../../../core/platform/index.ts';
 import type { StoredSend } from '../formats/stored-sends.ts';
 import type { Session } from './arbiter.ts';
 
-/** The tools show the failed head of a key's lane as a task with this name. */
+/** The tools show a lane's failed head as this task. Held receipts store the name as their `sender`. */
 export const INBOX_TASK = 'inbox:sql';
 
 /** The tools count at most this many sends behind a failed one, because the count reads each row. */
 export const MAX_COUNTED_SENDS = 1_000;
 
-/** The `stuck.host` of a send that keeps crashing the OS process. No start of a node tries it again. */
+/**
+ * The `stuck.host` of a send that keeps crashing hosts, so that none tries again. SQL functions contain it.
+ */
 export const EVERY_HOST = '*';
 
 export interface InboxSend extends StoredSend {

@@ -12,7 +12,10 @@ import type { Storage } from '../index.ts';
 import type { RowPage, RowRange } from './rows.ts';
 import type { TermIndex } from './term-index.ts';
 
-/** The value of one key cannot be read, though the storage works. */
+/**
+ * The value of one key cannot be read, though the storage works. Never throw it for a passing failure: a
+ * search skips such a key, and `openFieldRecord` deletes such a record.
+ */
 export class DamagedError extends Error {
   /** Set if the message names `beamish states put --repair`, so that the command need not add it. */
   declare namesRepair?: true;

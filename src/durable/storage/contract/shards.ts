@@ -7,7 +7,7 @@ export function shardsOf(isSingleton: boolean): number {
   return isSingleton ? 1 : SHARDS;
 }
 
-/** The name of a key in storage, log lines and errors: `room/42`, or `queue` for a singleton. */
+/** The stored name of a key: `room/42`, or `queue` for a singleton. Only its first slash separates. */
 export function fullKey(entity: string, key: string): string {
   // A template would keep its parts, which takes 50 bytes more for each key in `memory()`.
   return key === '' ? entity : [entity, key].join('/');

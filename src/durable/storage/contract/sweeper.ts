@@ -18,6 +18,7 @@
  * (`new-keys.ts`).
  */
 
+/** Hosts count on half of this (`entity/host/storage/sweep.ts`). `postgres()` has it as `UNUSED_HOURS`. */
 export const BLANK_MS = 86_400_000;
 export const FINISHED_GRACE_MS = 86_400_000;
 
@@ -67,7 +68,7 @@ export interface Sweeper {
   finish?(): Promise<void>;
 }
 
-/** For a storage that chooses its backend at its first use. */
+/** For `local()`, which chooses its backend at its first use. Add each member that its backends get. */
 export const forwardingSweeper = (current: () => Sweeper): Sweeper => ({
   get usesTokens() {
     return current().usesTokens === true;
@@ -82,7 +83,7 @@ export const forwardingSweeper = (current: () => Sweeper): Sweeper => ({
 const KEYS_PER_BATCH = 20_000;
 const REWRITE = 100;
 
-/** A pass through memory. @param expire - deletes the receipts of an item that have expired by then */
+/** @param expire - deletes what has expired by then. It may follow a wait, so it must check the item again */
 export async function* sweepInMemory<T>(
   host: SweepingHost,
   items: Iterable<T>,

@@ -54,7 +54,7 @@ export interface KeyPage {
   readonly after: string | undefined;
   readonly limit: number;
   readonly reverse: boolean;
-  /** By code point or by UTF-16 unit, and backwards with `reverse`. */
+  /** By code point or by UTF-16 unit, and backwards with `reverse`. `sqlite()` knows no other order. */
   compare(one: string, other: string): number;
 }
 

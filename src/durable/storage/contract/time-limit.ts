@@ -11,6 +11,7 @@ import type { Clock, TimerHandle } from '../../../core/platform/clock.ts';
 import { rejection } from '../../../core/platform/wait.ts';
 import type { Storage } from '../index.ts';
 
+/** The docstring of `Storage` promises this limit, and `MARK_MS` of the hosts derives from it. */
 export const STORAGE_MS = 30_000;
 
 export type Method = 'open' | 'save' | 'remove' | 'a read' | 'due' | 'dueShards' | 'keys' | 'close';
@@ -120,7 +121,7 @@ export class RunningCalls {
   }
 }
 
-/** Returns a storage whose calls fail if they take too long. */
+/** Returns a storage whose calls fail if they take too long. It has no abilities, and opens whole values. */
 export function limited(storage: Storage, clock: Clock, calls = new RunningCalls(clock)): Storage {
   return {
     open: (key) => calls.run('open', key, () => storage.open(key)),

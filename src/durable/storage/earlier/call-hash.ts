@@ -8,7 +8,7 @@ import { isPlain } from '../../../core/checks.ts';
 import { EXTENSION } from '../../../core/wire/payload/extension-types.ts';
 
 const { TUPLE, ATOM_MAP, MAP, SET, ERROR, IMPROPER_LIST, OBJECT, BARE_OBJECT, ERROR_REASON } = EXTENSION;
-/** The extensions whose data is MessagePack again. */
+/** The extensions whose data is MessagePack again. These bytes must stay exactly those of 0.3.0. */
 const SEQUENCES = new Set<number>([
   TUPLE,
   ATOM_MAP,

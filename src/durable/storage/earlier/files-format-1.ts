@@ -6,7 +6,8 @@
  *
  * The first `open` of such a key replaces the folder by a file of the current format. Programs with format 1
  * then fail, because they expect a folder. The new file waits in `migrating/room/42` until the folder is
- * gone, so a later `open` can finish what a killed program has begun.
+ * gone, so a later `open` can finish what a killed program has begun. `../backup/key-file.ts` reads this
+ * layout too.
  */
 import { randomBytes } from 'node:crypto';
 import { mkdirSync, renameSync, rmdirSync } from 'node:fs';

@@ -12,7 +12,7 @@ const END_OF_BATCH = `SELECT max(rowid) AS last FROM
 const DELETE = `DELETE FROM entities
   WHERE rowid > ? AND rowid <= ? AND state IS NULL AND +shard IS NULL AND +alarm IS NULL`;
 
-/** Handles the next rows after this one. Returns the last row that it has read, or null at the end. */
+/** Handles the rows after this one, in a transaction with saves. Returns the last row, or null at the end. */
 export function deleteUndatedBlanks(database: DatabaseSync, after: number): number | null {
   const last = database.prepare(END_OF_BATCH).get(after)!.last as number | null;
   database.prepare(DELETE).run(after, last);

@@ -11,7 +11,10 @@ import type { StoredTask } from './stored-tasks.ts';
 
 /** Marks a stored value that contains more than the state. A value without this mark is the state itself. */
 export const MARK = 'beamish.envelope';
-/** The format of each write. Raise it for each change that the release before must not read. */
+/**
+ * The format of each write. Raise it for each change that the release before must not read. Then add both old
+ * marks to `../earlier/index.ts`, or no stored value with them opens.
+ */
 export const FORMAT = 8;
 /** The mark of a key that does not exist. */
 export const ABSENT = `absent ${FORMAT}` as const;
@@ -66,7 +69,7 @@ export type HeldReceipt = readonly [
 ];
 
 export interface Head {
-  /** The first field. An absent key has receipts or an outbox. */
+  /** The first field, where the SQL of `sqlite()` looks for it. An absent key has receipts or an outbox. */
   readonly [MARK]: (typeof MARKS)[number];
   /** Always huge. Code that lacks the mark takes this for the state's version, and refuses the key. */
   readonly version: number;

@@ -1,7 +1,9 @@
 /**
  * What is stored for a key: its state with a version, its alarms, and its lists. `pack` gives it the smallest
  * of three shapes: the bare state, a small envelope with the mark 1, or the shape of `appended.ts`.
- * `open` is the reverse. Both copy the fields one by one, so add a new field to both.
+ * `open` is the reverse. Both copy the fields one by one, so add a new stored field to both, to `merged` in
+ * `entity/key/survivor.ts`, and to `normalized` in `entity/operations/states/values.ts`. `isFenced` and
+ * `isStored` only travel between processes, so `pack` leaves them out.
  */
 
 import { ABSENT, type Appended, FORMAT, isAbsent, isAppended, MARK } from './appended.ts';
@@ -33,7 +35,7 @@ export interface Lists extends Omit<Appended, typeof MARK | 'version' | 'stateVe
 
 /**
  * Takes the place of the state of a key that was removed, or may have been. The process that gets it runs the
- * user's code only if the storage has a state.
+ * user's code only if the storage has a state. Callers compare it with `===`, so never copy it.
  */
 export const ONLY_IF_STORED: Envelope = Object.freeze({ state: undefined, version: 1, alarms: {} });
 
@@ -76,6 +78,7 @@ export function pack(envelope: Envelope): unknown {
   if (lists !== undefined) {
     // Each write comes here. A computed name or a spread would make V8 add each field by a slow path.
     const value: { -readonly [Name in keyof Appended]: Appended[Name] } & SavedAlarms = {
+      // `sqlite()` finds an absent key only if the mark comes first, among at most 15 fields of the head.
       'beamish.envelope': lists.isAbsent ? ABSENT : FORMAT,
       version: Number.MAX_SAFE_INTEGER,
       stateVersion: version,

@@ -36,7 +36,7 @@ const SWEPT_SHARE = 1 / 8;
 
 /** An encoded state begins with 0xC1. */
 export const isJournal = (bytes: Uint8Array): boolean => bytes[0]! <= FRAME;
-/** A journal is written anew when its key begins or ceases to exist, so the first head tells. */
+/** A journal is rewritten when its key begins or ceases to exist, so its first head tells. Pass no frames. */
 export const isOfAbsentKey = (bytes: Uint8Array): boolean => bytes[0] === ABSENT;
 
 export function entry(kind: number, tag: number, number: number, content: Uint8Array): Buffer {
@@ -53,6 +53,7 @@ export function entry(kind: number, tag: number, number: number, content: Uint8A
 export const endOf = (bytes: Buffer, at: number): number => at + ENTRY_BYTES + bytes.readUInt32BE(at + 1);
 export const tagOf = (bytes: Buffer, at: number): number => bytes.readUInt32BE(at + 5);
 export const numberOf = (bytes: Buffer, at: number): number => bytes.readDoubleBE(at + 9);
+/** Files have this hash in their tags. With another one, no stored receipt would be found. */
 const hashOf = (id: string): number => Number.parseInt(hash('sha1', id).slice(0, 8), 16);
 
 export function contentAt<T>(codec: StateCodec, bytes: Buffer, at: number): T {
@@ -213,7 +214,9 @@ export class JournalIndex {
 /** How many bytes are in use, of each buffer that `extended` has made. */
 const used = new WeakMap<ArrayBufferLike, number>();
 
-/** Like `Buffer.concat`, but it leaves room, so that the next call need not copy the result. */
+/**
+ * Like `Buffer.concat`, but leaves room for the next call. Earlier results stay in use, so it changes none.
+ */
 export function extended(bytes: Uint8Array, more: Uint8Array): Buffer {
   const length = bytes.length + more.length;
   let { buffer } = bytes;

@@ -14,6 +14,7 @@ import {
 } from '../../../core/process/index.ts';
 import { storable } from './storable.ts';
 
+/** Outboxes store these fields (`StoredSend`), so a later release may deliver the message. */
 export interface Message {
   /** The address of the receiver, such as `order/42`. */
   readonly to: string;

@@ -4,6 +4,7 @@
  */
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
 
+/** Returns 0 only for equal strings, or `SortedKeys` could yield a key twice. */
 type Compare = (one: string, other: string) => number;
 
 /** The estimated heap of the keys that are sorted at a time. */

@@ -33,7 +33,11 @@ function guardFor(bytes: number): HeapGuard | undefined {
   return watch && new HeapGuard({ limitBytes: heap.limitBytes, watch: () => watch! }, bytes);
 }
 
-/** The format is that of messages between Beamish nodes, so the same values can be saved. */
+/**
+ * The format is that of messages between Beamish nodes, so the same values can be saved. Each value begins
+ * with 0xC1, which tells it from a journal and from a sealed value of SQLite. Receipts store a hash of an
+ * encoded call, so the same value must always give the same bytes.
+ */
 export class StateCodec {
   readonly #terms = Object.assign(new TermDecoder(), { cachesPids: false });
   readonly #payload = new MsgpackPayload({ terms: this.#terms });

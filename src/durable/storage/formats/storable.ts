@@ -57,7 +57,10 @@ function valuesOf(object: object, kind: Kind): unknown[] {
 
 export const isLeaf = (kind: Kind): boolean => kind === 'date' || kind === 'bytes' || kind === 'other';
 
-/** Thrown by the fast code, which knows no paths. `explain` then finds the fault again. */
+/**
+ * Thrown by the fast code, here and in `entity/state/shadow.ts`, which knows no paths. `explain` must find
+ * each such fault again, or the user gets this symbol in place of an error.
+ */
 export const FAULT = Symbol('fault');
 
 /** Returns about the length of the encoding. */

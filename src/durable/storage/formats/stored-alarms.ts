@@ -66,6 +66,7 @@ export function toSaved(
   };
 }
 
+/** Takes the JSON of a `KeptAlarm`. Releases have stored its positions, so add to it only at the end. */
 export const nameOfKept = (text: string): string => JSON.parse(text)[0];
 
 /** Returns all fields, so that they replace those of a head. */

@@ -8,6 +8,7 @@ import type { Ordered } from './key-order.ts';
 
 export interface TableHead {
   readonly name: string;
+  /** ASCII without a comma or a slash, because `idsOf` and the addresses in journals separate with these. */
   readonly id: string;
 }
 

@@ -6,7 +6,7 @@
  * are rows (`stored-rows.ts`) of a table with the name of the list.
  */
 
-/** The names of kept lists begin with it. */
+/** The names of kept lists begin with it. These names, and those of the tasks below, are stored. */
 export const KEPT = 'beamish.kept/';
 export const OUTBOX = `${KEPT}outbox`;
 export const HELD = `${KEPT}receipts`;

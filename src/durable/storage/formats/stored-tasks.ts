@@ -7,7 +7,8 @@
  * the run's steps have read.
  *
  * `../../entity/tasks/` gives these fields their meaning. Open runs outlive a deploy, so a new field must be
- * optional, and its absence must mean what earlier releases did.
+ * optional, and its absence must mean what earlier releases did. No field may have a name of one letter,
+ * because `postgres()` shortens names to such letters.
  */
 import type { Bounds } from './key-order.ts';
 import type { KeptKeys, StoredCaller } from './stored-sends.ts';
@@ -262,6 +263,7 @@ export interface EndedRun extends Pick<StoredTask, 'run' | 'startedMs' | 'error'
   readonly parent?: string;
 }
 
+/** Heads store these names, and an open run finds its steps by them. */
 const FEED_PREFIX = 'beamish.task/';
 
 export const feedOf = (task: string): string => FEED_PREFIX + task;
@@ -273,7 +275,7 @@ export const isTaskFeed = (feed: string): boolean => feed.startsWith(FEED_PREFIX
 export const hasEnded = ({ status }: Pick<StoredTask, 'status'>): boolean =>
   status === 'done' || status === 'failed';
 
-/** The name of a step in messages: `charge`, and `charge#2` for the second one. */
+/** `charge`, and `charge#2` for the second one. A stuck run stores this label, and finds its step by it. */
 export const labelOf = ({ name, count }: Pick<StepRecord, 'name' | 'count'>): string =>
   count === 1 ? name : `${name}#${count}`;
 

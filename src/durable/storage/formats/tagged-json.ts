@@ -21,7 +21,10 @@ const mapFields = (object: object, convert: (value: unknown) => unknown): object
 /** A longer whole number may have lost digits when it was parsed. */
 const isExact = (value: number): boolean => Math.abs(value) <= Number.MAX_SAFE_INTEGER;
 
-/** @throws EncodeError for a value that the built-in storages cannot keep */
+/**
+ * `states copy` compares values by this form, so different values must give different JSON.
+ * @throws EncodeError for a value that the built-in storages cannot keep
+ */
 export function toJson(value: unknown): unknown {
   if (value === null || typeof value === 'string' || typeof value === 'boolean') return value;
   if (value === undefined) return { $undefined: true };

@@ -13,13 +13,18 @@ export const OTHER_WORK = ['sends', 'other sends', 'receipts'] as const;
 
 export type TaskClass = RunStatus | (typeof OTHER_WORK)[number];
 
-/** Returns the one class in which an entry counts. Stuck work of all kinds has the same class. */
+/**
+ * Returns the one class in which an entry counts. Stuck work of all kinds has the same class. Rows keep their
+ * terms until their next write, so queries would miss them after a change of a class or its name.
+ */
 export function classOf({ name, status, isOutbox }: StoredTask): TaskClass {
   const kind = kindOfEntry(name, isOutbox);
   return kind === 'run' || status === 'stuck' ? status : kind;
 }
 
-/** Whether an entry is a run that is running or waits for a slot, or stands for sends under way. */
+/**
+ * Whether it is a run that runs or awaits a slot, or sends under way. `postgres()` counts these in columns.
+ */
 export function isDue(task: StoredTask): boolean {
   if (task.status === 'running') return classOf(task) !== 'sends';
   return task.status === 'waiting' && task.awaitsSlot === true;

@@ -171,6 +171,7 @@ export class CopyClient {
     if (token.isRemoved || compareOpenings(this.#store.useKey(key).opening, opening) > 0)
       throw new FencedError(key);
     token.mayExist ||= exists(bytes);
+    // The saves of a token count without gaps, because `append` extends the copy with the count before.
     token.count += 1;
     const { count } = token;
     this.#highestCount = Math.max(this.#highestCount, count);

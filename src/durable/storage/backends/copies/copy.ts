@@ -10,6 +10,7 @@ import type { SaveDetails } from '../../index.ts';
 /** The fencing token of one `open`: its number, and the node that has made the call. */
 export type Opening = readonly [number: number, node: string];
 
+/** Never change a copy or its bytes: a node's client and its store share the same objects. */
 export interface Copy extends SaveDetails {
   /** The call of `open` whose token was used to save this state. */
   readonly opening: Opening;

@@ -56,6 +56,7 @@ export class CopyKeeper implements Keeper {
     this.#repair.tick();
   }
 
+  /** Call this after the keys have moved away. It retries without end, so limit the wait. */
   leave(): Promise<void> {
     return this.#repair.leave();
   }

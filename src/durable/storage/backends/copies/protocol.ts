@@ -52,8 +52,9 @@ export type DueShards = { readonly shards: readonly number[] };
 /** Returns the arguments with which `due` answers with `DueShards`. */
 export const dueShardsRequest = (until: number): Parameters<Answers['due']> => [0, until, true];
 
-/** The requests between keepers. During a rolling upgrade they cross releases, so keep them compatible. */
+/** What keepers and tools ask. Requests cross releases in a rolling upgrade, so keep them compatible. */
 export interface Answers {
+  /** Must be idempotent: a client repeats it to check its token. A lower opening fences nobody. */
   open(key: string, opening: Opening): { readonly opening: Opening; readonly copies: readonly Copy[] };
   put(key: string, copy: Copy): Stored;
   /** Like `put`, but the bytes follow those of the previous save. `missing`: this node lacks that save. */

@@ -47,7 +47,8 @@ export class Removals {
 
   /**
    * Tells the hosts all removals, unless they know them. Call it periodically. For each removal, only the
-   * first connected node in `holders` does this. A round stops when `#told` changes.
+   * first connected node in `holders` does this. A round stops when `#told` changes. Nobody awaits it or
+   * handles an error, so it must not reject.
    */
   async repeat(hosts: readonly string[]): Promise<void> {
     const round = hosts.join();

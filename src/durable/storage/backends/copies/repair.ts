@@ -41,7 +41,8 @@ export class CopyRepair {
 
   /**
    * Copies states to other hosts if too few hosts have them. For each state, the first connected node in
-   * `holders` does this, and also a node that leaves. Returns false if a host did not take its copies.
+   * `holders` does this, and also a node that leaves. Returns false if a host did not take its copies. It
+   * must not reject, because `tick` handles no error, and `leave` would wait for `#isRestoring` forever.
    */
   async #restore(): Promise<boolean> {
     this.#isRestoring = true;

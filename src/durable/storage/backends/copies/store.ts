@@ -54,6 +54,7 @@ export class CopyStore {
     return this.#known;
   }
 
+  /** Each answer is synchronous, so no save can come between an `open`'s fencing and its result. */
   answer(method: keyof Answers, args: readonly unknown[]): unknown {
     return (this.#answers[method] as (...all: readonly unknown[]) => unknown)(...args);
   }

@@ -23,6 +23,7 @@ const NEW_MS = 3_600_000;
 const REFRESH_MS = 3_600_000;
 /** How long `due` waits for a new index. With a million keys, this takes minutes. */
 const WAIT_MS = 10_000;
+/** Backups recognise a used storage by this file, and a restore deletes it to cause a rebuild. */
 export const ORIGIN = '.origin';
 
 interface Origin {

@@ -120,6 +120,7 @@ export function makeFolder(folder: string, tries = 3): Promise<string | undefine
     // Node.js looks at a folder that exists in a second step, and somebody may remove it in between.
     if (isCode(cause, 'ENOENT') && tries > 1) return makeFolder(folder, tries - 1);
     const why = `${messageOf(cause)}. Check that the program may write there, and that the disk is not read-only`;
+    // This error has no `code`, because `key-files.ts` takes `ENOENT` for a lost fence.
     throw new Error(`the storage files() cannot create the folder ${folder}: ${why}`, { cause });
   });
 }

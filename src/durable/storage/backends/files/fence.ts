@@ -12,8 +12,9 @@ import { setTimeout } from 'node:timers/promises';
 import { isCode, isDone, list, makeFolder } from './disk.ts';
 import { nameOf, textOf } from './names.ts';
 
-/** The number grows with each `open`. The other parts are a random id, and the program. */
+/** A number that grows with each `open`, a random id, and the program. Other releases ignore other forms. */
 const FENCE = /^(\d+)_([0-9a-f]{16})_(\d+)_(.+)$/;
+/** Also names the lists of removed keys, and the folders of `../../backup/staging.ts`, which parses it. */
 export const PROGRAM = `${globalThis.process.pid}_${nameOf(hostname())}`;
 /** The removal of a folder is retried, because another program may still write its last file there. */
 const TRIES = 500;

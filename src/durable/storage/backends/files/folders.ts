@@ -21,7 +21,7 @@ export class StorageFolders extends LastingFolders {
     this.#keysAt = join(root, 'keys');
   }
 
-  /** Resolves with whether the folder `keys` exists, and rejects if it has been lost. */
+  /** Resolves with whether `keys` exists. Rejects if it is lost, but not with `ENOENT`, a lost fence. */
   async checkKeys(): Promise<boolean> {
     const hadKeys = this.#hadKeys;
     const id = await this.#id;

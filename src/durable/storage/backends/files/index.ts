@@ -16,6 +16,7 @@
  *
  * A *program* is an OS process that uses the folder. A *fence* is the folder of one `open`, and a token is
  * valid as long as its fence exists. The *line* of a file is its first line. `key-files.ts` opens and saves.
+ * Add a new folder beside `keys` to `companionsOf` in `../../backup/paths.ts`, so that a restore clears it.
  */
 
 import { join, resolve } from 'node:path';

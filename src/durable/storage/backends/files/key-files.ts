@@ -272,6 +272,7 @@ export class KeyFiles {
       await handle.writeFile(frame);
       await handle.datasync();
       // Only now can other machines read the write. An NFS client would answer `access` from its cache.
+      // The new time also tells the sweeps of other programs that the fence is in use.
       const now = new Date();
       await utimes(token.own, now, now);
       return true;

@@ -1,4 +1,4 @@
-/** The names of files and folders in the folder of `files()`. */
+/** The names in the folder of `files()`. A key is found by its name alone, so no name or hash may change. */
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 

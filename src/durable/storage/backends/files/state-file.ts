@@ -8,7 +8,8 @@
  * ```
  *
  * If the name of the file is a hash, the line ends with the key, in quotes. Programs compare this line to
- * notice that somebody has replaced the file.
+ * notice that somebody has replaced the file. A backup compares only its first 48 bytes
+ * (`../../backup/key-file.ts`), which must contain the whole hash or id.
  */
 
 import { createHash, randomBytes } from 'node:crypto';

@@ -1,6 +1,7 @@
 /**
  * Limits how many opens and changes of `files()` run at a time. Of the waiting work, it starts one of each
- * kind in turn, so that no kind waits for all work of the other one.
+ * kind in turn, so that no kind waits for all work of the other one. Work must not wait for another turn,
+ * which could deadlock. `entity/operations/states/access.ts` uses this too.
  */
 export function turns(parallel: number) {
   const waiting = { open: [] as (() => void)[], change: [] as (() => void)[] };

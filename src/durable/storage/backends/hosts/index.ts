@@ -35,7 +35,7 @@ const POLL_MS = 100;
 export const nameOfHost = ({ node, pid, machine }: ListedHost): string =>
   `${node} (process ${pid} on ${machine})`;
 
-/** Returns the listed hosts that live. A dead host in another container can take 2.5 s to rule out. */
+/** Deletes dead entries, and returns the living hosts. Ruling out one in another container can take 2.5 s. */
 export async function livingHosts(data: string): Promise<ListedHost[]> {
   const list = new HostList(data);
   for (;;) {
@@ -47,7 +47,8 @@ export async function livingHosts(data: string): Promise<ListedHost[]> {
 
 /**
  * Names a folder or a database, so that two hosts can compare theirs before they connect. Returns undefined
- * if two OS processes have no common name for the storage, as on a network volume.
+ * if two OS processes have no common name for the storage, as on a network volume. Entries carry the name,
+ * and other releases compare it, so keep its form.
  */
 export function storageIdOf(storage: Storage | undefined): string | undefined {
   const { onDisk, arbiter } = abilitiesOf(storage);

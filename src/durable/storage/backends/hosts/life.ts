@@ -8,7 +8,7 @@ import { isLocked } from '../sqlite/errors.ts';
 import { openLockWatch } from '../sqlite/locks.ts';
 import { findSqlite } from '../sqlite/sharing.ts';
 
-/** Only Linux tells the optional fields. */
+/** Only Linux tells the optional fields. All are written into a host's `Entry` (`list.ts`). */
 export interface OsProcess {
   readonly pid: number;
   readonly thread: number;

@@ -35,7 +35,10 @@ export interface ListedNode {
   readonly join: boolean;
 }
 
-/** The JSON in a host's file. A later release may add fields. */
+/**
+ * The JSON in a host's file. A reader deletes an entry that fails `faultOfEntry`, also that of a living host
+ * of another release. So a new field must be optional, and no field may go.
+ */
 export interface Entry extends ListedNode, OsProcess {
   /** The device and inode of the list's folder. A copy of the folder has others. */
   readonly folder: string;

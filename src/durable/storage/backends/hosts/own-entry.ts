@@ -40,7 +40,7 @@ export class OwnEntry {
   #lock: Lock | undefined;
   #isClosed = false;
 
-  /** Lists the host behind all others. */
+  /** Lists the host behind all others. An error goes into `failure`, which the caller reports. */
   constructor({ backend, path }: OnDisk, node: ListedNode) {
     if (backend === 'files') attempt(() => mkdirSync(dirname(path), { recursive: true }));
     this.list = new HostList(path);

@@ -17,6 +17,7 @@ import { type Prepared, prepareAll } from './sql.ts';
 
 export const APPEND_TABLES: readonly unknown[] = ['entity_events', 'entity_receipts'];
 
+/** Readers run this on connections that cannot write, so an addition would fail them on an older file. */
 const SCHEMA = `
   CREATE TABLE IF NOT EXISTS entity_events (key TEXT, feed INTEGER, number INTEGER, event BLOB,
     PRIMARY KEY (key, feed, number)) WITHOUT ROWID;

@@ -2,6 +2,7 @@
  * Takes the requests of storages and readers to a `Service`, and settles their promises. The service runs on
  * the thread of SQLite (`thread.ts`), or in place. One batch is under way at a time, and the next one has all
  * requests that were made meanwhile. If the thread ends, its requests fail, and the next one starts another.
+ * All `local()` storages of an OS process share the thread's channel.
  */
 import { messageOf } from '../../../../core/errors.ts';
 import type { StorageWarning } from '../../contract/abilities.ts';

@@ -6,7 +6,9 @@
  *   our `open` keeps the checksum.
  * - An **event, a receipt or a row of a table** is *sealed*: it begins with `SEALED` and its checksum.
  *
- * The checksum of a state or a row also covers its key, so a damaged index cannot swap two values.
+ * The checksum of a state or a row also covers its key, so a damaged index cannot swap two values. The key of
+ * a state is its text, and that of a row its lower-case hexadecimal digits. `../../backup/sqlite.ts` checks
+ * all values too.
  */
 import { crc32 } from 'node:zlib';
 import { messageOf } from '../../../../core/errors.ts';

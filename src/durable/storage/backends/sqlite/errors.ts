@@ -31,6 +31,7 @@ export function isLocked(error: unknown): boolean {
   return errcode === undefined ? /is locked/.test(messageOf(error)) : [5, 6].includes(errcode & 0xff);
 }
 
+/** The result has no `errcode`, so callers test its `cause`. Our own texts get advice by their words too. */
 export function explained(error: unknown, file: string): unknown {
   if (error instanceof OptionsError) return error;
   const text = messageOf(error);

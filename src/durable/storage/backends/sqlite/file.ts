@@ -1,7 +1,8 @@
 /**
  * The database file: its format, how it is opened, and how a lost or replaced one is recognised.
  * `connection.ts`, `reader.ts` and the backups call this. The app may keep its own tables in the same file,
- * so touch `user_version` and `application_id` only if `USER_TABLES` finds none.
+ * so touch `user_version` and `application_id` only if `USER_TABLES` finds none. Never open the file with
+ * `node:fs`, because closing it drops SQLite's locks (`locks.ts`).
  */
 
 import { existsSync, rmSync, statfsSync, statSync } from 'node:fs';
@@ -149,6 +150,10 @@ export function checkSpace(database: DatabaseSync, file: string): void {
     );
 }
 
+/**
+ * A table that is missing here counts as the user's, and `rewrite.ts` never erases its old values. A new one
+ * also needs a primary key for that, and its values a check in `../../backup/sqlite.ts`.
+ */
 export const DATA_TABLES = ['entities', ...INDEX_TABLES, ...APPEND_TABLES, ...ROW_TABLES];
 
 /** Selects the tables that neither SQLite nor Beamish has made. */

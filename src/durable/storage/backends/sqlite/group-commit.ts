@@ -50,6 +50,7 @@ export class GroupCommit {
         setImmediate(look);
         return;
       }
+      // Set the phase first: in place, `send` can call `ended` before it returns.
       this.#phase = count === 0 ? 'idle' : 'sent';
       this.#sentMs = nowMs;
       if (count > 0) this.#send();

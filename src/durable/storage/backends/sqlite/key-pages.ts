@@ -64,7 +64,7 @@ function split(sql: Statements, branch: string): Branch[] {
   return branches;
 }
 
-/** Returns the texts of the keys. */
+/** Returns the texts of the keys. It runs in a transaction with saves, so it must not throw. */
 export function pageOfKeys(
   sql: Statements,
   entity: string,

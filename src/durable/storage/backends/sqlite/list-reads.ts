@@ -7,7 +7,7 @@ import { damagedKey, unsealed } from './checksums.ts';
 import { toText } from './key-text.ts';
 import type { Row } from './reader.ts';
 
-/** Runs a query in the transaction of a reader. */
+/** Runs a query in the transaction of a reader. Bind all values, because it keeps a statement per text. */
 export type Select = (sql: string, ...values: readonly unknown[]) => Promise<readonly Row[]>;
 
 const EVENTS = 'FROM entity_events WHERE key = ? AND feed = ? AND number >= ?';

@@ -17,7 +17,7 @@ import {
 let showsLocks = false;
 
 export interface LockWatch {
-  /** Whether this OS process still has a lock on each file. Always true if the system does not show locks. */
+  /** Whether this OS process still has each lock, or the system shows none. It runs after each commit. */
   hasLocks(): boolean;
   close(): void;
 }

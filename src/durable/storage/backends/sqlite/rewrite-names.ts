@@ -1,6 +1,7 @@
 /**
  * The names that a rewrite (`rewrite.ts`) adds to the database. SQLite cannot rename an index, so each of our
- * indexes has two names, and changes to the other one with each rewrite of its table.
+ * indexes has two names, and changes to the other one with each rewrite of its table. Other OS processes
+ * continue a rewrite by these names, so they must not change.
  */
 
 import type { DatabaseSync } from 'node:sqlite';

@@ -15,6 +15,7 @@ import { exists, type Prepared, prepareAll } from './sql.ts';
 
 export const ROW_TABLES: readonly unknown[] = ['entity_tables', 'entity_rows'];
 
+/** Readers run this on connections that cannot write, so an addition would fail them on an older file. */
 const SCHEMA = `
   CREATE TABLE IF NOT EXISTS entity_tables (number INTEGER PRIMARY KEY, key TEXT, id TEXT, UNIQUE (key, id));
   CREATE TABLE IF NOT EXISTS entity_rows (number INTEGER, key BLOB, value BLOB, PRIMARY KEY (number, key)) WITHOUT ROWID;

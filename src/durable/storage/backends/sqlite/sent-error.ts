@@ -1,4 +1,7 @@
-/** Carries an error between threads. A structured clone would lose its class, and fields such as `code`. */
+/**
+ * Carries each error of the service, also in place, because a structured clone would lose its class and its
+ * `code`. A class that `kind` does not name, such as `DamagedError`, arrives as a plain `Error`.
+ */
 import { messageOf, OptionsError } from '../../../../core/errors.ts';
 import { MissingStorageError } from '../../contract/reader.ts';
 

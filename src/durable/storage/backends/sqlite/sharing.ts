@@ -31,7 +31,10 @@ const NETWORK_VOLUMES: Readonly<Record<string, readonly number[]>> = {
   'a folder that a virtual machine shares': [0x6a656a63, 0x786f4256, 0xbacbacbc, 0x7c7c6673, 0x53464846],
 };
 
-/** Returns undefined if OS processes can share a database at this path, which need not exist. */
+/**
+ * Returns undefined if OS processes can share a database at this path, which need not exist. `local()`
+ * refuses an existing database for each reason too, so a new reason can lock users out.
+ */
 export function whyNotShared(file: string): string | undefined {
   const tooOld = (version: string | undefined): string | undefined =>
     version !== undefined && losesCommits(version)
@@ -47,7 +50,9 @@ export function whyNotShared(file: string): string | undefined {
   return tooOld(version);
 }
 
-/** Returns undefined if only this kernel can have the file open. */
+/**
+ * Returns undefined if only this kernel can have the file open. Hosts of files ask too, so load no SQLite.
+ */
 export function whyNotLocal(file: string): string | undefined {
   let path = file;
   try {

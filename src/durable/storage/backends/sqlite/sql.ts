@@ -11,5 +11,6 @@ export function prepareAll<Sql extends Record<string, string>>(
   return Object.fromEntries(prepared) as Prepared<Sql>;
 }
 
+/** Callers ask for tables, indexes and triggers. */
 export const exists = (database: DatabaseSync, name: string): boolean =>
   database.prepare('SELECT 1 FROM sqlite_master WHERE name = ?').get(name) !== undefined;

@@ -23,6 +23,7 @@ const SQL = {
     (SELECT rowid FROM entity_receipts WHERE until <= ? LIMIT ${BATCH})`,
 } as const;
 
+/** The work shares a transaction with saves, so it must be short and must not throw. It may skip the sync. */
 type Run = <T>(work: (database: DatabaseSync) => T) => Promise<T>;
 
 /** The batches of a pass. Those that resolve with a boolean tell whether more may be left. */

@@ -45,6 +45,7 @@ export function sweeperOf(ask: Ask<StoreRequests>, writes: Writes): Sweeper {
     },
     release: (blanks) => ask('release', [own(blanks)]),
     restore: async (blank) => {
+      // The write that needs this row must not overtake the request.
       writes.seal();
       for (const held of own([blank])) await ask('restore', [held, Date.now()]);
     },

@@ -24,6 +24,7 @@ export const INDEX_TABLES = [TERMS_TABLE, PLACES_TABLE];
 const DELETE_OLD =
   'DELETE FROM entity_terms WHERE term IN (SELECT value FROM json_each(OLD.terms)) AND key = OLD.key';
 
+/** It runs once for each database, so a change reaches no existing one. Add a part like `PLACES_SCHEMA`. */
 const SCHEMA = `
   ALTER TABLE entities ADD signature TEXT NOT NULL DEFAULT '';
   ALTER TABLE entities ADD terms TEXT;
@@ -75,6 +76,7 @@ const SAMPLE = 1_000;
 const OF_SIGNATURE = `FROM entities WHERE signature = $signature AND key > $after AND key < $entity || '0'`;
 
 const TERM_STATEMENTS = {
+  // `store.ts` binds the same values to this and to its own `save`.
   save: `UPDATE entities SET state = ?, shard = ?, alarm = ?, token = ?, indexed_saves = indexed_saves + 1
     WHERE key = ? AND token BETWEEN ? AND ?`,
   // Not a part of `save`, because SQLite writes the index of a column that is set, also to the same value.

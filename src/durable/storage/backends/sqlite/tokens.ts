@@ -12,6 +12,7 @@ export const COUNT_BYTES = TOKEN_BYTES - ID_BYTES;
 export interface Token {
   /** The file in which the key was opened. If another file has replaced that one, the token is invalid. */
   readonly fileId: string;
+  /** The random bytes in upper-case hexadecimal digits, from SQLite's `hex()`. */
   readonly id: string;
   /** The number of the last save that has succeeded. */
   saved: number;
@@ -39,7 +40,10 @@ const FROM = Buffer.alloc(TOKEN_BYTES);
 export const TO = Buffer.alloc(TOKEN_BYTES + CHECKSUM_BYTES, 0xff);
 const NEXT = Buffer.alloc(TOKEN_BYTES + CHECKSUM_BYTES);
 
-/** The next call overwrites the result, so bind it at once. Pass `TO` for the upper end of a range. */
+/**
+ * The next call overwrites the result, so bind it at once. Pass `TO` for the upper end of a range. It runs in
+ * a transaction that many keys share, so an error here fails the saves of all. Add no check that throws.
+ */
 export function tokenOf(id: string, count: number, token: Buffer = FROM): Buffer {
   token.write(id, 'hex');
   token.writeUIntBE(count, ID_BYTES, COUNT_BYTES);

@@ -72,6 +72,7 @@ export class Transactions {
   /**
    * Resolves after the commit. If `work` throws, other work in the same transaction may fail too. After a
    * rollback, `work` may run again, so let it change nothing outside the database that must happen only once.
+   * `work` must be synchronous.
    */
   run<T>(work: (database: DatabaseSync) => T, needsSync: () => boolean = always, alone?: Alone): Promise<T> {
     return new Promise((resolve, reject) => {
@@ -100,6 +101,7 @@ export class Transactions {
   #schedule(delayMs: number): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
+    // `service.ts` ends the batch in a later `setImmediate`, and relies on this one running first.
     if (delayMs === 0) setImmediate(() => this.#runAll());
     else setTimeout(() => this.#runAll(), delayMs);
   }

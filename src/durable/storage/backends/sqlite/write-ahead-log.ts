@@ -78,6 +78,7 @@ export class WriteAheadLog {
       // deleted log. No later attempt would move more.
       return !isLocked(error);
     } finally {
+      // `transactions.ts` waits for locks by itself, without blocking the thread.
       this.#database.exec('PRAGMA busy_timeout = 0');
     }
   }

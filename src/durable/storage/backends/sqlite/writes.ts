@@ -25,7 +25,7 @@ export class Writes {
     this.#session = session;
   }
 
-  /** Returns the group to which the caller adds a write. @param fileId - that of the write's token */
+  /** Add the write before any `await`, or its group may have left. @param fileId - that of its token */
   groupFor(fileId: string): WriteGroup {
     const channel = this.#home.channel();
     if (this.#open !== undefined && this.#open.fileId === fileId) {

@@ -10,6 +10,7 @@ import { unwrappedOf } from '../abilities.ts';
 
 export const COPY_MARKS = 'beamish.copy';
 
+/** `entity/operations/states/access.ts` hides reserved keys from its lists. Add each new kind there. */
 export const isCopyMark = (key: string): boolean => key.startsWith(`${COPY_MARKS}/`);
 
 /** The marks go past a wrapper, which could hide them from a node that has another wrapper. */

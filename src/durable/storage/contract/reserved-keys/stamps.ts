@@ -25,6 +25,7 @@ function contains(state: unknown, stamp: string): boolean {
   return found !== undefined && Number.parseInt(found, 10) >= Number.parseInt(stamp, 10);
 }
 
+/** Like each `open`, this read fences off a running `addStamps`. */
 export async function hasStamp(storage: Storage, stamp: string): Promise<boolean> {
   return contains((await storage.open(STAMPS)).state, stamp);
 }

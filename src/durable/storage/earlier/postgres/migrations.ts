@@ -1,6 +1,7 @@
 /**
  * The migrations of the schemas that releases have left: 0.1.0 has version 1 or 2, 0.2.0 one of the versions
  * 3 to 7, and 0.3.0 version 8. A new schema needs none of this (`../../backends/postgres/schema/tables.ts`).
+ * A database never repeats a version, so a change needs a new one. That also holds for the imported indexes.
  */
 import {
   dueIndex,
