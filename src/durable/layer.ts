@@ -78,6 +78,7 @@ export class EntityLayer implements Layer {
     return [...problems.map((why) => `the node gets no keys, because ${why}`), ...unusableStorages];
   }
 
+  /** The dashboard of another node reads these fields by name (`tools/admin/dashboard/problems.ts`). */
   summary(): object {
     const { problems, siblings, unusableStorages, meter, waits } = this.entities;
     const noKeys = [...problems, ...siblings.problems].map((why) => `it gets no keys, because ${why}`);
@@ -152,6 +153,7 @@ function makeEntities(runtime: CoreRuntime, options: ResolvedDurableOptions): En
   });
 }
 
+/** Placement asks this whether other hosts may exist. `MissingHost` explains each kind of entry. */
 function missingHosts({ discovery, connections, global }: CoreRuntime): MissingHost[] {
   const found = (discovery?.missing() ?? []).map(({ name, error, origin, phase }) => {
     // `from` is the sender of a datagram.

@@ -46,6 +46,7 @@ function checkEntities(
 ): readonly Definition[] {
   const defaultStorage = options.storage;
   if (!Array.isArray(given)) throw wrongOption('entities', 'an array of entities', showWord(given));
+  // `options` is still unchecked here, and the table checks `storage` only after `entities`.
   if (defaultStorage !== undefined) checkStorage('storage', defaultStorage);
   if (isHidden(options) && given.length > 0) {
     const cause = listens(options) ? 'hidden: true' : 'listen: false';
@@ -82,7 +83,7 @@ function checkEntities(
   return [...definitions.values()];
 }
 
-/** @param variable - the value of `BEAMISH_STRICT` */
+/** Simulations resolve their option `strict` with this too. @param variable - that of `BEAMISH_STRICT` */
 export function resolveStrict(given: boolean | undefined, variable = ''): boolean {
   if (given !== undefined) return checkBoolean('strict', given);
   const text = tidy(variable).toLowerCase();

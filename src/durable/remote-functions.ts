@@ -2,6 +2,7 @@
  * The functions for entities in the module `beamish`, which other nodes, the command line and the dashboard
  * call with `rpc`. Each function checks its arguments, and asks a view in `entity/operations/`. Nodes of
  * other releases call them too, so keep their names and the order of their arguments.
+ * Callers name a function by a string, which the compiler does not check. Make a new argument optional.
  */
 
 import { badarg } from '../core/erlang/erlang-error.ts';

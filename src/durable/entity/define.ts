@@ -55,7 +55,7 @@ function checkState(state: unknown, program: unknown): void {
   }
 }
 
-/** The options that `with()` can replace. */
+/** The options that `with()` can replace. `define` refuses any other, except `state` and `index`. */
 export const REPLACEABLE = [
   'storage',
   'idleTimeout',
@@ -71,6 +71,7 @@ export const REPLACEABLE = [
 ];
 const IDLE_MS = 300_000;
 
+/** `with()` passes the options of a result in again, so this must accept what it returns. */
 export function define(
   name: string,
   program: Definition['program'],
@@ -78,6 +79,7 @@ export function define(
   isSingleton: boolean,
 ): Definition {
   checkNamed(isSingleton ? 'singleton' : 'entity', name, isActor(program) ? () => {} : program);
+  // A full key is `entity/key`, and the key may have slashes of its own.
   if (name.includes('/')) throw wrongOption('name', 'a name without "/"', show(name));
   if (name in {})
     throw wrongOption(

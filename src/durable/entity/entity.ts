@@ -220,6 +220,7 @@ export function entityAt<T = unknown>(name: NameOf<T>, key: string): Address<T> 
 
 function addressing(definition: Definition): AnyEntity {
   const { name, program, options, isSingleton } = definition;
+  // The empty key marks a singleton, also for the tools and for sends from SQL.
   const only = new EntityAddress(name, '');
   const address = isSingleton ? () => only : (key: string) => entityAt(name, key);
   Object.defineProperty(address, 'name', { value: name });

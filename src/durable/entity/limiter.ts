@@ -85,6 +85,7 @@ export function limiter(name: string, options: LimiterOptions): Limiter {
     count: checkInteger('rate.count', given.count, 1, Number.MAX_SAFE_INTEGER),
     per: checkInteger('rate.per', given.per, 1, 366 * 86_400_000),
   };
+  // `isLimiterState` knows a limiter by the fields of this state, so add none here.
   return entity(name, { state: LIMITER_STATE }, (self) =>
     self[AS_LIMITER]({ concurrency, rate }),
   ) as unknown as Limiter;

@@ -37,7 +37,10 @@ export interface Limits {
  */
 export const LIMITER_STATE = { next: 0, waiting: 0, movedMs: 0 };
 
-/** Whether an entity with this option `state` is a limiter. An entity has only a copy of that option. */
+/**
+ * Whether an entity with this option `state` is a limiter. An entity has only a copy of that option, perhaps
+ * from another copy of this package. So keep the fields of `LIMITER_STATE` and their order.
+ */
 export const isLimiterState = (state: object | undefined): boolean =>
   Object.keys(state ?? {}).join() === Object.keys(LIMITER_STATE).join();
 

@@ -18,7 +18,10 @@ export const RELEASE = `${OWN_METHOD}release`;
 /** To the step's key: `(holder, grant, mayBeDuplicate)`. */
 export const GRANTED = `${OWN_METHOD}granted`;
 
-/** A limiter takes back a permit that nobody has renewed for this long. */
+/**
+ * A limiter takes back a permit that nobody has renewed for this long. It must exceed `LOST_MS` of
+ * `permit.ts` in each release that may be connected, or two attempts would run with one permit.
+ */
 export const RETURNS_MS = 30_000;
 
 /** The step that wants a permit. */
@@ -48,6 +51,6 @@ export interface Grant {
   readonly place?: number;
 }
 
-/** Names one request, and the permit that answers it. */
+/** Names one request, and the permit that answers it. Both sides compute it, and the limiter stores it. */
 export const permitIdOf = ({ run, index, count }: Pick<Holder, 'run' | 'index' | 'count'>): string =>
   `${run}-${index}-${count}`;

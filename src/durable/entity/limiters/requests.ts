@@ -56,6 +56,7 @@ function logIfNoLimiter(
     log('no limiter', `${entity} is no limiter there. Define it with limiter()`);
 }
 
+/** Each `topicOf` must give the permit id, by which `withdrawRequest` makes the messages optional. */
 export const LIMITER_MESSAGES: Readonly<Record<string, MessageRules>> = {
   [ASK]: {
     marksDuplicates: true,

@@ -14,7 +14,10 @@ import {
 import type { Message } from '../../storage/formats/messages.ts';
 import type { Holder, StoredSend } from '../../storage/formats/stored-sends.ts';
 
-/** The timeout of one attempt, which is longer than a failover. */
+/**
+ * The timeout of one attempt, which is longer than a failover. It is also the documented default of a
+ * `call()`, and the timeout of system messages and of the questions about held receipts.
+ */
 export const DELIVERY_MS = 20_000;
 
 /** The options of one attempt. `Durable` adds `sinceMs`, and for a `call()` the `parent` step that waits. */
@@ -58,7 +61,7 @@ export function beforeAttempt(
   return isHeld && !router!.holdsReceipts ? { sinceMs } : undefined;
 }
 
-/** Returns the id under which the receiver knows the message with this idempotency key. */
+/** Returns the id under which the receiver stores its receipt. It must be that of the `Once` below. */
 export const receiptIdOf = (id: string): string => Once.idOf('durable', id);
 
 export function deliver(
@@ -85,6 +88,7 @@ function callReceiver(
   const isExplicit = true;
   // A `Once` is the idempotency key of a call. The prefix 'durable' keeps our keys apart from the user's.
   const once = Once.of('durable', id, isExplicit, timeout, system.clock.nowMs());
+  // The receiver gets each field of `Delivery` that the parameter above does not name.
   once.durable = heldFor ? { ...durable, held: { holder: heldFor, atMs: system.clock.wallMs() } } : durable;
   return system.ask(caller, addressOf(to), method, args, {
     once,

@@ -8,7 +8,7 @@ import { DEFAULT_POLICY } from './retry.ts';
 /** A system message is never stuck, so the log names it after this many failures. */
 const MANY_FAILURES = 2 * DEFAULT_POLICY.retries;
 
-/** @param message - as it is stored after the failure */
+/** Runs during a commit, so it must not throw. @param message - as it is stored after the failure */
 export function reportFailure({ life, fullKey }: KeyParts, message: StoredSend, thrown: unknown): void {
   const { to, method, failures = 0, error, stuck } = message;
   const { telemetry, calls } = life.system;

@@ -66,6 +66,7 @@ export class InboxAttempts {
       });
   }
 
+  /** Must not reject. Until `ended` is called, the inbox takes no other send to this key. */
   async #attempt(send: TakenSend, ended: Ended): Promise<void> {
     let next: StoredSend | undefined;
     try {

@@ -96,7 +96,7 @@ export class Backlog {
     this.#links = links;
   }
 
-  /** @param wake - asks for a call of `plan` */
+  /** `isOn` stays false until the inbox has called this. @param wake - asks for a call of `plan` */
   connect(caller: Caller, wake: () => void): void {
     this.#inbox = { caller, wake };
   }
@@ -122,7 +122,7 @@ export class Backlog {
     return caller === this.#inbox!.caller;
   }
 
-  /** Calls `go` after the key's held-back sends. Call this only while `isOn`. */
+  /** Calls `go` after the key's held-back sends. Call this only while `isOn`. `go` must not throw. */
   afterSends(key: string, go: () => void): void {
     this.#gates.getOrInsert(key, { waiting: [], upTo: undefined, needsLook: true }).waiting.push(go);
     this.#inbox!.wake();

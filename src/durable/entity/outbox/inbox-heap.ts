@@ -46,6 +46,7 @@ class Share {
 export class InboxHeap {
   readonly #heap: Heap;
   readonly #light: Share;
+  /** With no bytes to share, this admits one send at a time. */
   readonly #heavy = new Share(0);
 
   constructor(heap: Heap = { limitBytes: Number.POSITIVE_INFINITY }) {
@@ -53,7 +54,7 @@ export class InboxHeap {
     this.#light = new Share(SHARE * heap.limitBytes);
   }
 
-  /** Runs the attempt of a long send when it is its turn. */
+  /** Runs the attempt of a long send in its turn. It keeps its bytes to its end, also at a busy receiver. */
   inTurn<T>({ heapBytes }: LongArgs, attempt: () => Promise<T>): Promise<T> {
     return (heapBytes > SHARE * this.#heap.limitBytes ? this.#heavy : this.#light).use(heapBytes, attempt);
   }

@@ -5,6 +5,7 @@
  *
  * The statement that takes a send without marks also marks it, and a success deletes the row. So an ordinary
  * send needs no further write. A trial outlives a failed attempt, because the method's code may go on.
+ * `inbox-attempts.ts` calls `begin` before each attempt, and then `succeeded`, `takeBack` or neither.
  */
 import { INBOX_TASK, type InboxMarks, type TakenSend } from '../../storage/contract/inbox.ts';
 import { DeathCounts } from '../key/deaths/counts.ts';

@@ -128,6 +128,7 @@ export class Inbox implements InboxListener {
     return this.#rounds.size === 0;
   }
 
+  /** The table calls this with what a renewal has found. Only this resumes the work after a failure. */
   due(entities: readonly string[], heldBack: readonly HeldMethod[] = []): void {
     this.#endPause();
     for (const [name, backlog] of this.#backlogs)
@@ -274,6 +275,7 @@ export class Inbox implements InboxListener {
   async close(): Promise<void> {
     const { calls, clock } = this.#host.system;
     const stopped = new ConnectionError('the node has stopped');
+    // This comes first, because it stores marks, and `#work` begins nothing after the abort.
     this.#attempts.close();
     this.#closing.abort(stopped);
     for (const backlog of this.#backlogs.values()) backlog.failed();

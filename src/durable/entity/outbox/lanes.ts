@@ -4,6 +4,7 @@
  * The sends to one receiver form a *lane*, and only the first send of a lane may be attempted. A system
  * message waits for the sends with lower numbers. But once the first send has failed, system messages pass
  * it, because a task would otherwise wait as long as that send is stuck.
+ * No undo restores the lanes, so change them only during a commit, or in a handler that cannot throw.
  */
 import type { StoredSend } from '../../storage/formats/stored-sends.ts';
 

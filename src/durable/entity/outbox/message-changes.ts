@@ -4,6 +4,7 @@
  *
  * A send's `sinceMs` says since when the receiver may have committed it. A stuck send with `stuck.host` has
  * no retries left, and one without that field was refused. `system-messages.ts` explains `asker`.
+ * `inbox-attempts.ts` and `../operations/inbox-view.ts` change the rows of sends from SQL with these too.
  */
 import { ReplyError } from '../../../core/errors.ts';
 import { unstoredNeedsForce } from '../../storage/earlier/index.ts';

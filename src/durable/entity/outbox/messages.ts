@@ -14,6 +14,7 @@ import { beforeAttempt, receiptIdOf } from './delivery.ts';
 import { isSend, Lanes } from './lanes.ts';
 import { asAttempted, unattempted } from './message-changes.ts';
 
+/** Never lower this: `openIdsTo` must see each send that an earlier release has stored ahead. */
 const SENDS_PER_WRITE = 32;
 /** A stored time must be about that of the first attempt, so it is used only for this long. */
 const AHEAD_MS = 5_000;

@@ -88,6 +88,7 @@ export class Outbox implements WorkingPart {
         'outbox',
         `${fullKey} has ${MAX_SENDS} sends to ${to} in its outbox, so it takes no more. Send more in each message, or see with \`beamish tasks\` why they wait`,
       );
+    // A repeated handler must give its send the same id, so that the receiver commits the send only once.
     const id = newId(this.#parts, `${to} ${method}`, message.args).toString('base64url');
     const cancelledTasks = to === fullKey ? this.#parts.tasks?.cancelledTasks : undefined;
     this.#addUncommitted({ ...message, id, sentMs: nowMs, ...(cancelledTasks && { cancelledTasks }) });

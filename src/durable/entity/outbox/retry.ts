@@ -30,6 +30,7 @@ export interface RetryPolicy {
   readonly maxBackoff: number;
 }
 
+/** For sends, and the documented default of steps. System messages and two warnings derive limits from it. */
 export const DEFAULT_POLICY: RetryPolicy = { retries: 10, backoff: 1_000, maxBackoff: 60_000 };
 
 /** @param failures - includes the attempt that has just failed */

@@ -63,7 +63,8 @@ function entryOfReceiver({ lanes, retryMs }: OutboxView, message: StoredSend): S
 }
 
 /**
- * Shows a failed message as a task with one failed step, behind which the later sends are queued.
+ * Shows a failed message as a task with one failed step, behind which the later sends are queued. The tools
+ * show sends from SQL with this too, and pass `run` back as the `id` of a command.
  * @param wakeMs - when the next retry is due. Undefined if it is under way
  */
 export function entryOfFailed(

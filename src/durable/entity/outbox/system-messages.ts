@@ -21,7 +21,10 @@ export interface SystemSender {
 
 /** The outbox calls these functions during a commit, so they must not throw. */
 export interface MessageRules {
-  /** If set, the receiver gets one more argument: whether an earlier attempt may have arrived. */
+  /**
+   * If set, the receiver gets one more argument: whether an earlier attempt may have arrived. That follows
+   * the stored arguments, so their number must never change.
+   */
   readonly marksDuplicates?: true;
   /** Returns what the message is about. `Outbox.makeOptional(topic)` makes all such messages optional. */
   topicOf?(args: readonly unknown[]): string;

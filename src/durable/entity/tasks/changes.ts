@@ -2,6 +2,7 @@
  * The changes of tasks that the running handler has asked for: starts, cancellations, a removal, the end of a
  * turn, or an operator's command. They wait here until the commit point applies them in order, so an undo
  * only has to forget them. Meanwhile, this file tells the handler how its tasks will be after those changes.
+ * Each `apply` runs during the commit, so it must not throw. Check first, and then add the change.
  */
 import { hasEnded, type RunStatus } from '../../storage/formats/stored-tasks.ts';
 import type { Origin } from '../key/origins.ts';
@@ -124,7 +125,7 @@ export class TaskChanges {
       if (change.type === 'start' && change.started !== undefined) change.started.isUndone = true;
   }
 
-  /** Applies the changes. Returns whether one of them was a removal. */
+  /** Applies the changes. Returns whether one was a removal. For all others, the run asks for the write. */
   commit(): boolean {
     const changes = this.#changes.splice(0);
     for (const { apply } of changes) apply();

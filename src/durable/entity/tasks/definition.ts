@@ -1,4 +1,7 @@
-/** What the user's code says about a task and its steps, with checked options and their defaults. */
+/**
+ * What the user's code says about a task and its steps, with checked options and their defaults, which
+ * `interface.ts` documents. None of this is stored, so a new default also applies to open runs.
+ */
 import {
   checkBoolean,
   checkFunction,
@@ -13,6 +16,7 @@ import { DEFAULT_POLICY, type RetryPolicy } from '../outbox/retry.ts';
 import type { RetryOptions, StepContext, TaskContext, TaskOptions } from './interface.ts';
 
 export const RETRY_OPTIONS = ['retries', 'backoff', 'maxBackoff', 'timeout', 'onExhausted'] as const;
+/** `run/history.ts` also uses it for a task that the code no longer has. */
 export const DEFAULT_KEEP = 10;
 const MAX_KEEP = 1_000;
 

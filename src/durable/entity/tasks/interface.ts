@@ -1,4 +1,7 @@
-/** What users see of tasks. `index.ts` tells how they run. */
+/**
+ * What users see of tasks. `index.ts` tells how they run. `definition.ts` and `body/context.ts` have the
+ * defaults, and refuse each option that they do not list by name.
+ */
 import type { EntityAddress, TaskRun } from '../../../core/process/index.ts';
 import type { Calls } from '../../storage/formats/messages.ts';
 

@@ -34,7 +34,7 @@ export interface TaskOwner extends KeyWithSteps {
   readonly failedWrites: FailedWrites;
   /** The permits that steps have dropped, until the limiter has answered their release. */
   readonly droppedPermits: Set<Permit>;
-  /** Asks for a turn. */
+  /** Asks for a turn, which never begins at once. Any code may call this, also during a commit. */
   readonly wake: () => void;
   /** Lets the open runs that a cancelled run of this task has caused start the task again. */
   allowStartsOf(task: string): void;
@@ -44,7 +44,11 @@ export interface TaskOwner extends KeyWithSteps {
   whenDurable(begin: () => void): void;
 }
 
-/** The task of a run. `task.ts` implements this. */
+/**
+ * The task of a run. `task.ts` implements this. Nothing can undo `endStep`, `wrap`, `close` and `markStuck`,
+ * so call them only during a commit, or in a handler that cannot throw. `markStuck` needs an active run, and
+ * closes its body and drops its attempts at once, so the caller must stop using those.
+ */
 export interface RunningTask {
   readonly name: string;
   readonly owner: TaskOwner;
@@ -69,7 +73,7 @@ export interface RunningTask {
   count(counter: `entity.${string}`): void;
 }
 
-/** Names a step for the crash counts. */
+/** Names a step for the crash counts, which are stored by its `task` and `index`. */
 export const workOf = ({ head, steps }: Run, index: number): Work => ({
   task: head.name,
   index,

@@ -13,7 +13,7 @@ import type { Task } from './task.ts';
 export const TWO_METHODS = 'Start it in one method, and return self.latest(() => task.status) from another';
 const USE_TOOL = '`beamish tasks` can retry or cancel it';
 
-/** @param text - continues the name of the task */
+/** Each `cause` has its own rate limit in the log. @param text - continues the name of the task */
 function logStart({ name, owner }: Task, cause: string, text: string): void {
   const line = `start() of the task "${name}" of ${owner.parts.fullKey} ${text}`;
   owner.parts.life.report('TASK_START_BLOCKED', line, { task: name, per: cause });
@@ -61,6 +61,7 @@ export function warnOfAwaitedRun(life: Life, task: string): void {
   });
 }
 
+/** Called by `self.remove()`, before that adds its change. Its caller gets the error. */
 export function refuseRemovedStarts(life: Life, changes: TaskChanges): void {
   const [start] = changes.starts;
   if (start !== undefined)

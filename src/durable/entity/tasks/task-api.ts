@@ -279,6 +279,7 @@ function addStart(task: Task, changes: TaskChanges, input: Input, call?: MethodC
   const { parts } = task.owner;
   parts.transaction.refuseIfRemoving(`start the task "${task.name}"`);
   const queued = queuedAfterStart(task, changes);
+  // A repeated handler must give its run the same id, because the steps' idempotency keys come from that.
   const run = newId(parts, task.name, input.args).toString('hex');
   const [caller, started] = call?.startsRun(task.name, run) ?? [];
   if (caller !== undefined && wouldDeadlock(task, changes, caller)) {

@@ -104,7 +104,7 @@ export class Task implements RunOwner, RunningTask {
     return this.#steps;
   }
 
-  /** Names the `update` whose function runs. */
+  /** Names the `update` whose function runs. The ids of its sends and runs come from this name. */
   get keyOfUpdate(): string | undefined {
     const update = this.#steps?.body.updates.running;
     return update && stepKeyOf(this.run!.head, update);
@@ -125,6 +125,7 @@ export class Task implements RunOwner, RunningTask {
     return this.isQueuedForSlot ? this.#slotWait!.dueMs : this.run?.head.wakeMs;
   }
 
+  /** Turns follow each other while this is true, so a turn must end each of these reasons. */
   get needsTurn(): boolean {
     if (!this.isActive) return this.dueMs !== undefined && this.dueMs <= this.owner.parts.nowMs;
     if (this.#probing !== undefined) return false;

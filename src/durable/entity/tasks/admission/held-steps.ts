@@ -35,6 +35,7 @@ export class HeldSteps {
     this.#firstNew = run.steps.length;
   }
 
+  /** While a step is held, its run stays `running`, and its process is not idle. */
   get isAny(): boolean {
     return this.paused.size + this.#behindWindow.size > 0;
   }
@@ -48,6 +49,7 @@ export class HeldSteps {
     return Math.max(1, CALL_WINDOW - waiting) - this.openCalls;
   }
 
+  /** The task takes turns while this is true, so it must be true only if `release` would release a step. */
   get canRelease(): boolean {
     return (this.#behindWindow.size > 0 && this.#room > 0) || this.isPauseOver;
   }

@@ -4,6 +4,7 @@
  *
  * A waiting step uses no attempt, and its timeout has not begun. Nothing looks at it again until `release`
  * adds it to `run.touched`, the steps that the next commit checks.
+ * After each commit, `../task.ts` takes or gives up the key's place, by `isAny` and `first`.
  */
 import { Line } from '../../key/line.ts';
 import type { Slot, TaskSlots } from '../../key/steps.ts';
@@ -27,7 +28,7 @@ export class StepSlots {
     return this.first.size + this.#others.size > 0;
   }
 
-  /** Whether a commit must take a slot, or queue the key again because another has taken its offer. */
+  /** Asks for turns while a slot is free, or the key must queue again because another took its offer. */
   get hasNews(): boolean {
     return this.isAny && (this.#slots.roomFor(this.#key) > 0 || !this.#slots.isQueued(this.#key));
   }

@@ -1,4 +1,8 @@
-/** The six functions that a body gets. They check their arguments, and pass the step's plan to `Body`. */
+/**
+ * The six functions that a body gets. They check their arguments, and pass the step's plan to `Body` at once,
+ * because the order of the calls identifies the steps. Each replay passes the checks again, so a stricter
+ * check can make stored runs stuck.
+ */
 import {
   checkBoolean,
   checkFunction,

@@ -1,4 +1,8 @@
-/** The promises that a body gets for its steps and scopes. */
+/**
+ * The promises that a body gets for its steps and scopes. Our own code must not await them or call their
+ * `then`, which would count for the body. `isAwaited` and `hasLostRace` decide where scopes and runs end, and
+ * the replay of a stored run must decide as before. So a change of these needs a new value of `rules`.
+ */
 import type { StoredTask } from '../../../storage/formats/stored-tasks.ts';
 
 export type Rules = StoredTask['rules'];
@@ -46,6 +50,7 @@ const ignore = (): void => {};
 /** A step or a scope whose promise is not settled yet. */
 export class Pending {
   readonly promise: WaitPromise;
+  /** How many results the body had got when it first made this call, as in the step's record. */
   readonly given: number;
   /** The call of `scope()` around this call. */
   readonly outer: Pending | undefined;

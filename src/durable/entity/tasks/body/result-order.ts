@@ -15,7 +15,7 @@ import type { StepKind, StepRecord } from '../../../storage/formats/stored-tasks
 import type { Run } from '../run/run.ts';
 
 export class ResultOrder {
-  /** The highest `order` of the results that the body has got, plus one. */
+  /** The highest `order` of the results that the body has got, plus one. Each new step stores it. */
   given = 0;
   readonly #run: Run;
   /** The indexes of the waits whose steps have ended. Those before `#first` have got their results. */

@@ -177,7 +177,7 @@ function outcomeOf(task: Task, { end, results: { wasCancelled } }: Body): RunOut
   return { outcome: 'error', value: { ...parts, name: error.code, code: error.code } };
 }
 
-// ---- During the commit ----
+// ---- During the commit, where nothing may throw ----
 
 function apply(task: Task, verdict: Verdict): void {
   if (verdict.type === 'probe') task.probe();

@@ -14,6 +14,7 @@ import type { WaitPromise } from './pending.ts';
 /**
  * Returns the error with which a run fails if its body throws this value. Returns undefined for other errors,
  * which make the run stuck. If all steps of a `Promise.any` fail, their cancellation or first error counts.
+ * `outcomeOf` in `turn.ts` and `logEnd` in `../run/run-warnings.ts` know only these three kinds of error.
  */
 export function endingErrorOf(thrown: unknown): Error | undefined {
   if (thrown instanceof ReplyError || isCancellation(thrown) || thrown instanceof StepFailedError)

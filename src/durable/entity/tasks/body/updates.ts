@@ -22,7 +22,7 @@ const asynchronous = (): Error =>
   new TypeError('its function must be synchronous. Await a step first, and then update with its result');
 
 export class Updates {
-  /** The update whose function is on the stack. */
+  /** The update whose function is on the stack. The ids of what it sends or starts come from this step. */
   running: StepRecord | undefined;
   readonly #owner: TaskOwner;
   #copies: UpdateCopies | undefined;
@@ -108,6 +108,7 @@ export class Updates {
       // state, which `detach` and `undo` change. `detach` replaces the body's objects in the state by copies.
       const result = returned(value);
       transaction.value = this.#copies!.detach(transaction.value, this.#savepoint!.shadow);
+      // By `hasSent`, `../recovery/repeats.ts` knows that this update may have undone a step.
       return this.#countSent() === sentBefore ? result : { ...result, hasSent: true };
     } catch (error) {
       const isCancelled = this.#cancellation !== undefined && error === this.#cancellation;

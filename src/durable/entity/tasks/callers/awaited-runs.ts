@@ -3,7 +3,8 @@
  * keys for which nobody waits (`mayBeginSteps` in `../tasks.ts`).
  *
  * A client may wait *here*, by reading a stream, or *above*: for an ancestor of a child that runs here. Each
- * `call()` tells its child until when a client above counts as waiting.
+ * `call()` tells its child until when a client above counts as waiting. That time is stored with the child's
+ * run, perhaps on another node, so all times here are on the wall clock.
  */
 import type { StoredCaller } from '../../../storage/formats/stored-sends.ts';
 import type { KeyParts } from '../../state/index.ts';

@@ -20,10 +20,10 @@ import { type RunOutcome, recipientOf } from '../run/outcome.ts';
 import { AwaitedRuns } from './awaited-runs.ts';
 import { ResultStreams } from './result-streams.ts';
 
-/** The system message to a parent's key: `(task, runId, index, outcome, callId?)`. */
+/** The system message to a parent's key: `(task, runId, index, outcome, callId?)`. Outboxes store it. */
 export const CHILD_ENDED = `${OWN_METHOD}ended`;
 
-/** The value in the receipt of a child that has ended. Its outcome is in the outbox, or has arrived. */
+/** Stored in the receipt of a child that has ended. `../../stateful/state-actor.ts` tests for this text. */
 export const HAS_RUN = 'run';
 
 const CONFIRMATION_MS = 60_000;

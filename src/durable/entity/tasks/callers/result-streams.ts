@@ -83,6 +83,7 @@ export class ResultStreams {
     return false;
   }
 
+  /** The handler of `AWAIT_RUN`. It does not await the receipt, so the key's next message need not wait. */
   follow(callId: string): ResultStream {
     const streams = this.#streams.get(callId) ?? new Set();
     const stream: ResultStream = new ResultStream(this.#parts.fullKey, callId, () => {

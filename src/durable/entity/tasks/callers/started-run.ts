@@ -15,7 +15,7 @@ export class StartedRun extends (Promise as new (executor: () => void) => object
   readonly callId: string | undefined;
   /** The task. Undefined for a run that an earlier call has started. */
   readonly task: string | undefined;
-  /** Set if the start was taken back, so that the run never begins. */
+  /** Set by `../changes.ts` or `../task-api.ts` if the start was taken back, so that the run never begins. */
   isUndone = false;
   /** Set only until the method has returned, because middleware may rightly await the result. */
   onAwait: (() => void) | undefined;

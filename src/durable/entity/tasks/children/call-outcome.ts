@@ -28,12 +28,14 @@ function resultOf(task: Task, step: StepRecord, { outcome, value, dropped }: Run
       return unstoredResult(value, cause, transaction.scale);
     const text = `"${labelOf(step)}" cannot take the outcome of its child, which ${step.to} keeps`;
     if (task.isActive) task.markStuck({ text, step: labelOf(step), cause });
+    // The handler throws next, so only this commit stores that the run is stuck. The code `LimitError` makes
+    // the child's outbox pause for long (`../../outbox/message-changes.ts`).
     transaction.commit();
     throw new ReplyError(whyUnstorable(cause), { code: 'LimitError' });
   }
 }
 
-/** @throws ReplyError if the key has no room for the outcome */
+/** During a commit, pass only an outcome without a value. @throws ReplyError if the key has no room */
 export function takeOutcome(task: Task, step: StepRecord, outcome: RunOutcome): void {
   const run = task.run!;
   const { index } = step;

@@ -7,7 +7,8 @@
  * committed. But an open or queued child has no receipt, and `callers.find` finds it instead.
  *
  * Each message may come twice, late, or before the answer to the call. The handlers change runs and the
- * outbox directly, which nothing can undo, so they must not throw after a change.
+ * outbox directly, which nothing can undo, so they must not throw after a change. Outboxes store the
+ * messages, so keep their names and arguments, and give a new argument a default.
  */
 import { Once, OWN_METHOD } from '../../../../core/process/index.ts';
 import type { Parent, StoredSend } from '../../../storage/formats/stored-sends.ts';

@@ -33,10 +33,10 @@ import { isCancelled } from '../scopes/scope-machine.ts';
 import { stepKeyOf } from '../steps/step-keys.ts';
 import { awaitsChild, phaseOf } from '../steps/step-machine.ts';
 
-/** The answer to a `call()` whose method has returned a run. */
+/** The answer to a `call()` whose method has returned a run. It may come from a node of another release. */
 export const STARTED = atom('$beamish:started');
 
-/** System messages to a child's key, both with the arguments `(callId, parent, sinceMs, isSure)`. */
+/** Stored system messages to a child's key, both with the arguments `(callId, parent, sinceMs, isSure)`. */
 export const CANCEL_CHILD = `${OWN_METHOD}cancel`;
 export const ASK_CHILD = `${OWN_METHOD}child`;
 
@@ -49,7 +49,7 @@ const MAX_ANCESTORS = 1_000;
 const SHORTEST_PAUSE_MS = 3_600_000;
 const LONGEST_PAUSE_MS = 86_400_000;
 
-/** Names a run among the ancestors of a call. */
+/** Names a run among the ancestors of a call. Other keys store and compare it, so keep its length. */
 export const shortRunId = (run: string): string => run.slice(0, 12);
 
 /** The same in each attempt. `refusals` changes it when an operator's retry must run the method anew. */

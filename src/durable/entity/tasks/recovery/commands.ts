@@ -1,4 +1,8 @@
-/** What the commands of `beamish tasks` and the dashboard do to a task. `../tasks.ts` passes them on. */
+/**
+ * What the commands of `beamish tasks` and the dashboard do to a task. `../tasks.ts` passes them on. `repeat`
+ * is `retry --force`, `confirm` is `retry --committed`, and `end` is `cancel --force`. A command is checked
+ * in its handler, and carried out during the commit, where nothing may throw.
+ */
 import { labelOf, type StepRecord } from '../../../storage/formats/stored-tasks.ts';
 import type { TaskCommand } from '../../key/task-commands.ts';
 import type { TaskChanges } from '../changes.ts';

@@ -24,7 +24,7 @@ export const writesKeepFailing = (writes: LostWrites | undefined): writes is Los
 
 /** One process's access to the count of its key. Each process makes a new object. */
 export class FailedWrites {
-  /** The host's counts, by key. */
+  /** The host's counts, by key. They are only in memory, and stay behind when a key moves. */
   readonly #all: Map<string, LostWrites>;
   readonly #key: string;
   /**

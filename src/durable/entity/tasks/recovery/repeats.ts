@@ -86,6 +86,7 @@ const mayBeUndone = ({ given }: StepRecord, { lastError, lastWait }: Setbacks): 
  * @param firstDone - by name, the lowest `count` of a step that has had its effect
  */
 function mayBeOtherWork(label: string, firstDone: ReadonlyMap<string, number>): boolean {
+  // This takes apart what `labelOf` has made.
   const [, name, count] = /^(.*)#(\d+)$/s.exec(label) ?? [];
   return name !== undefined && Number(count) > (firstDone.get(name) ?? Infinity);
 }
@@ -110,7 +111,7 @@ function keysToKeep({ head, steps }: Run): KeptKeys {
     .slice(0, MAX_KEYS);
 }
 
-/** For a run that fails now. `earlier` is the history before it, and `repeatedBy` explains `isQueue`. */
+/** Runs in the commit that ends a failed run. `earlier` is the history before it. See `repeatedBy`. */
 export function repeatsOf(
   run: Run,
   earlier: readonly EndedRun[],

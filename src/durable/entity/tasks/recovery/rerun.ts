@@ -10,7 +10,10 @@ import type { Task } from '../task.ts';
 import { MAX_QUEUED } from '../task-api.ts';
 import { effectsOfRuns, repeatedBy } from './repeats.ts';
 
-/** Adds the rerun to the changes of the running handler, unless the outcome says why not. */
+/**
+ * Adds the rerun to the changes of the running handler, unless the outcome says why not. Change nothing
+ * before that: the tools also call this only to show the plan, and send its `seen` back to confirm it.
+ */
 export function addRerun(
   task: Task | undefined,
   changes: TaskChanges,

@@ -92,6 +92,7 @@ export class RowGuard implements TableWatcher, Part {
     this.#pending.length = 0;
   }
 
+  /** Always returns false: the tasks append the changed reads to a feed, which asks for the write. */
   commit(): boolean {
     for (const pending of this.#pending) {
       for (const since of this.#reading) since.push(pending);

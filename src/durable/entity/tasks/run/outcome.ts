@@ -4,7 +4,7 @@ import type { Receipt } from '../../../storage/formats/appended.ts';
 import type { StoredCaller } from '../../../storage/formats/stored-sends.ts';
 import type { Unstored } from '../../../storage/formats/stored-tasks.ts';
 
-/** For an error and a cancellation, the value is `ReplyParts`. */
+/** A child's outbox stores and sends this as it is. An error or a cancellation has `ReplyParts`. */
 export interface RunOutcome {
   readonly outcome: 'value' | 'error' | 'cancelled';
   readonly value?: unknown;

@@ -6,7 +6,7 @@ import { storable } from '../../../storage/formats/storable.ts';
 import { labelOf, type StepEnd, type StepRecord } from '../../../storage/formats/stored-tasks.ts';
 import { RECORD_BYTES, weightOf } from '../../state/weight.ts';
 
-/** What the body gets for a step. A `ReplyError` is a result too, and is not retried. */
+/** What the body gets for a step, even a `ReplyError`. `Run.endStep` would store a new field too. */
 export interface Result extends Pick<StepEnd, 'outcome' | 'value' | 'stack' | 'wasInterrupted' | 'hasSent'> {
   /** Set if the step's own value cannot be stored. `value` is then an `Unstored`. */
   readonly isUnstored?: true;
@@ -26,7 +26,7 @@ export interface Failure {
 /** Why a run is stuck. */
 export interface Problem {
   readonly text: string;
-  /** The label of the step, if one is at fault. */
+  /** The label of the step, if one is at fault. An operator's command finds the step by this text. */
   readonly step?: string | undefined;
   /** What the user's code has thrown. The stored error has its text, and the log has its stack too. */
   readonly cause?: unknown;

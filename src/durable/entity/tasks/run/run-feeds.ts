@@ -2,6 +2,7 @@
  * Keeps the large parts of a run in *feeds*, the append-only lists of its key, so that each write stays
  * small: long arguments, older records of steps, and the log of rows that steps have read. `../task.ts` calls
  * these functions, during a commit unless they only read.
+ * `Task` must clear each of these feeds when the run ends, because the next run has the same feeds.
  */
 import {
   argsFeedOf,
@@ -31,6 +32,7 @@ export function storeLongArgs(feeds: Feeds, task: string, args: readonly unknown
 
 export function storeOlderSteps(feeds: Feeds, run: Run): void {
   const feed = feedOf(run.head.name);
+  // Each commit point must call `takeOlder`, which also resets the run's `newWeight`.
   let records: readonly StepRecord[] = run.takeOlder();
   // Each failure of an open step adds a record, so the feed would grow without a bound.
   if (records.length > 0 && feeds.lengthOf(feed) > RECORDS_PER_STEP * run.steps.length + SPARE_RECORDS) {

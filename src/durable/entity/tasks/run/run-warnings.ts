@@ -1,7 +1,7 @@
 /**
  * What the log says about a run that ends, or should have ended. Most lines point to a body that does not do
  * what its author expects, such as a swallowed cancellation or a step that the end of the run aborts. Nothing
- * here changes a run.
+ * here changes a run, or may throw, because most of it runs during a commit.
  *
  * `hiddenAt` is the first step that has thrown the cancellation into the body. It is undefined once the body
  * has tested that error's class or code.
@@ -45,7 +45,7 @@ export function warnOfRun(
   parts.life.report(code, line, { task: head.name, step: labelOf(step), per });
 }
 
-/** Call this only if the body has ended. An error other than the two named here is its cancellation. */
+/** Call this between the body's end and the run's. Any error not named here is a cancellation. */
 export function logEnd(owner: TaskOwner, run: Run, body: Body): void {
   const { error } = body.end!;
   if (error === undefined) logDone(owner, run, body);

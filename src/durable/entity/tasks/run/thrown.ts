@@ -1,4 +1,8 @@
-/** What is stored of the error of an attempt or a run, and the error that a body gets from that record. */
+/**
+ * What is stored of the error of an attempt or a run, and the error that a body gets from that record. The
+ * callers are in the middle of changes that nothing can undo, so nothing here may throw, whatever the user's
+ * code has thrown. Each stored text must be short and well-formed, which `line` and `short` ensure.
+ */
 import { isError, messageOf, nameOf, ReplyError, StepFailedError, stackOf } from '../../../../core/errors.ts';
 import { cut } from '../../../../core/term/print.ts';
 import { showData } from '../../../../core/term/value-text.ts';

@@ -23,7 +23,7 @@ Object.defineProperty(TaskCancelledError, Symbol.hasInstance, {
   },
 });
 
-/** Like `instanceof`, but does not mark the error as recognized. */
+/** Like `instanceof`, but does not mark the error as recognized. Our own code must test only with this. */
 export const isCancellation = (error: unknown): error is TaskCancelledError =>
   hasInstance.call(TaskCancelledError, error);
 

@@ -219,6 +219,7 @@ export class CancelledSteps {
     }
     for (const index of [...parked].sort((one, other) => one - other)) {
       this.#sets.delete(index);
+      // Each replay makes the error from this stored value (`../body/step-results.ts`).
       this.#task.endStep(index, { outcome: 'cancelled', ...(by !== 'run' && { value: by }) });
     }
     parked.clear();

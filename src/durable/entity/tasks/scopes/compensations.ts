@@ -5,6 +5,7 @@
  * which this file holds. `../body/body.ts` decides which shields get a gate. A run without `rules` has none.
  *
  * A child, a wait or a step that is retried without end may last for months, and is no sibling.
+ * Call this only during a commit. Only the gate's record is stored, and each process holds it anew.
  */
 import { labelOf, type StepRecord } from '../../../storage/formats/stored-tasks.ts';
 import type { Body } from '../body/body.ts';

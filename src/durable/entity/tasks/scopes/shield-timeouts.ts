@@ -25,13 +25,13 @@ export class ShieldTimeouts {
   /** The steps in shields that are due, and have no attempt, by their index. */
   readonly #delayed = new Map<number, Delay>();
 
-  /** @param onRestart - gets the new record of a scope */
+  /** @param onRestart - gets the new record of a scope, which the agenda needs to see the new deadline */
   constructor(run: Run, onRestart: (scope: StepRecord) => void) {
     this.#run = run;
     this.#onRestart = onRestart;
   }
 
-  /** Called when a new process has replayed the body. */
+  /** Called once for a body, before the first look at its steps, so that no old deadline cancels them. */
   afterReplay(nowMs: number): void {
     const run = this.#run;
     for (const index of run.openScopes) {

@@ -47,7 +47,7 @@ export class Agenda {
     return this.#conditions.size > 0;
   }
 
-  /** Lets the next `take` hand out the steps whose conditions are met. */
+  /** Lets the next `take` hand out the steps whose conditions are met. Call it inside `handlers.inside`. */
   checkConditions(state: object): void {
     const { touched } = this.#run;
     for (const index of touched) this.#conditions.delete(index);
@@ -77,6 +77,7 @@ export class Agenda {
     }
   }
 
+  /** Drops only the timer. A cancelled step is in `run.touched`, so `take` drops its condition. */
   forget(step: StepRecord): void {
     if (timeOf(step) !== undefined) this.#timers = without(this.#timers, timerKeyOf(step));
   }

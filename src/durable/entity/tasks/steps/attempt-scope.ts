@@ -26,7 +26,7 @@ export interface Watched extends TracedStep {
 }
 
 export class AttemptScope extends StepScope {
-  /** What the function has read from tables. */
+  /** What the function has read from tables. It outlasts the watch: the next turn gives it to the run. */
   reads: RowReads | undefined;
   /** Cleared when the attempt ends, because a pooled connection may keep this scope in memory for ever. */
   #watch: { readonly step: Watched; readonly answered: Set<string>; isRefused: boolean } | undefined;
@@ -36,7 +36,7 @@ export class AttemptScope extends StepScope {
     this.#watch = step && { step, answered: new Set(), isRefused: false };
   }
 
-  /** Undefined unless the attempt lasts. */
+  /** Undefined unless the attempt lasts. The row guard, `isStepOf` and simulations know a step by this. */
   get step(): Watched | undefined {
     return this.#watch?.step;
   }

@@ -22,7 +22,10 @@ import { isCancelled } from '../scopes/scope-machine.ts';
 import type { Attempt } from './attempt.ts';
 import { mayHaveChild } from './step-machine.ts';
 
-/** Returns a problem if the run must become stuck. */
+/**
+ * Returns a problem if the run must become stuck, which the commit of the turn then does. This runs at the
+ * start of that turn, and no undo takes its changes back, so it must not throw.
+ */
 export function recordFailure(
   task: RunningTask,
   index: number,

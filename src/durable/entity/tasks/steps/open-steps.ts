@@ -17,6 +17,7 @@
  * - The body is *behind* its record if a deploy has inserted a step before recorded ones. Each commit point
  *   then looks at all open steps, and lets only the inserted ones go on. Otherwise other branches would begin
  *   new steps before the body has caught up.
+ * `settle` runs during a commit, so it must not throw, even if a condition of the user does.
  */
 import { isPromise } from '../../../../core/platform/listeners.ts';
 import { earliest, labelOf, type StepRecord } from '../../../storage/formats/stored-tasks.ts';

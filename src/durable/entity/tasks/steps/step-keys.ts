@@ -1,4 +1,7 @@
-/** The idempotency keys of steps and calls. A run keeps its formula from its start to its end. */
+/**
+ * The idempotency keys of steps and calls. Each attempt computes its key anew, so no formula may change for
+ * an open run. `isStepOf` relies on the prefix, and a rerun on the suffix.
+ */
 import { hash } from 'node:crypto';
 import { positionalStepKey } from '../../../storage/earlier/index.ts';
 import type { StepRecord } from '../../../storage/formats/stored-tasks.ts';

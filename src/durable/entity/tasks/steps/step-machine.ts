@@ -57,7 +57,7 @@ export const isFailing = (step: StepRecord): boolean =>
 export const isQueuedAt = (step: StepRecord, limiter: string | undefined): boolean =>
   awaitsPermit(step) && step.limiter === limiter;
 
-/** The name of the sleep in which a compensation waits for its siblings (`../scopes/`). */
+/** The stored name of the sleep in which a compensation waits for its siblings. A replay knows it by that. */
 export const GATE = '(other steps)';
 export const isGate = (step: StepRecord | undefined): boolean => step?.kind === 'sleep' && step.name === GATE;
 

@@ -27,6 +27,7 @@ import { checkRoom, type Result, type Room, weighed } from '../run/results.ts';
 export const whyUnstorable = (cause: unknown): string =>
   short(cause instanceof BeamishError ? cause.message : `its result: ${messageOf(cause)}`);
 
+/** Must not throw, because nothing in `attempt.ts` would catch that, and the attempt would never end. */
 export function resultOfStep(value: unknown, room: Room): Result {
   try {
     return weighed(value, room);
