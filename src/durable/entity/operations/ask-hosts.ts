@@ -52,7 +52,7 @@ export async function askHost<T>(
 export const isLate = (error: unknown): boolean =>
   (error as Error | undefined)?.cause instanceof CallTimeoutError;
 
-/** Asks one host after the other. A slow storage is not asked twice. */
+/** Asks one host after the other, so use it only for reads. A slow storage is not asked twice. */
 export async function askAny<T>(hosts: readonly string[], ask: (host: string) => Promise<T>): Promise<T> {
   let failure: unknown;
   for (const host of hosts) {

@@ -418,7 +418,7 @@ export async function inParallel<T>(items: readonly T[], work: (item: T) => Prom
   await Promise.all(Array.from({ length: PARALLEL }, worker));
 }
 
-/** The text needs no quotes in a shell. */
+/** The text needs no quotes in a shell. It must have no `#`, after which `task-rows.ts` adds a task. */
 function cursorText({ part, entity, key }: Cursor): string {
   const escaped = (text: string): string =>
     encodeURIComponent(text).replace(/[!'()*~]/g, (sign) => `%${sign.charCodeAt(0).toString(16)}`);

@@ -1,6 +1,7 @@
 /**
  * Brings an operator's command to a key of this host, and starts the key's process for that. Each function
- * resolves when the change is durable. `task-view.ts` is the only caller.
+ * resolves when the change is durable. `task-view.ts` is the only caller. It has just checked that this host
+ * owns the key, so do not await before the start.
  */
 import { describeReason } from '../../../core/process/index.ts';
 import { fullKey } from '../../storage/contract/shards.ts';

@@ -3,7 +3,8 @@
  *
  * Each question has two halves. `snapshots`, `locate` and `keys` ask all connected nodes, and merge the
  * answers. `methods` has the answers of this node. Other releases and `Beamish.Entity` in Elixir read these
- * too, so keep each field, and make a new one optional.
+ * too, so keep each field, and make a new one optional. `../host/protocol.ts` checks the arguments and the
+ * answers.
  */
 
 import type { ActorSelf } from '../../../core/actor/actor-self.ts';
@@ -23,7 +24,7 @@ import { storedKeys } from './stored-keys.ts';
 export type { LimiterLoad };
 
 const NAMED_KEYS = 10;
-/** The temporary nodes of the command line have such names. They host nothing, and may end at any moment. */
+/** `src/tools/cli/client.ts` names its nodes so. They host nothing, and may end at any moment. */
 const TOOL_NODE = /^beamish-cli-[\da-f]{8}@/;
 
 /** What one node does for one entity. */

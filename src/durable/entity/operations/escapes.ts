@@ -1,7 +1,8 @@
 /**
  * No URL, command line or Erlang term can have half of a surrogate pair, and one such key must not hide all
  * others from the tools. So a half becomes U+FFFD and four hexadecimal digits, as does a U+FFFD that looks
- * like this.
+ * like this. Tools and hosts of different releases exchange these texts, so keep the format.
+ * `cluster-tasks.ts` recognizes an escaped key by its U+FFFD.
  */
 export const escaped = (key: string): string =>
   key.replace(

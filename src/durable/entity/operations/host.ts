@@ -33,7 +33,7 @@ export interface Host {
   readonly isEnding: boolean;
 }
 
-/** What another host answers with its own `EntityView` or `Scan`. */
+/** What another host answers with its own `EntityView` or `Scan`. `../host/protocol.ts` must list each. */
 export type Question = 'snapshot' | 'keyHere' | 'keysHere' | 'peek';
 
 export interface EntityOfHost extends PeekedEntity {

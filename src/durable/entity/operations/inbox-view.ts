@@ -1,6 +1,7 @@
 /**
  * Shows the failed sends from SQL as the task `inbox:sql` of their keys, and retries or drops them. The
- * database has them all, so any host can answer, even for an entity that no node hosts.
+ * database has them all, so any host can answer, even for an entity that no node hosts. Keys here are not
+ * `escaped`: `task-view.ts` converts them.
  */
 
 import { addressOf } from '../../../core/process/index.ts';
@@ -92,7 +93,7 @@ export class InboxView {
     return isApplied ? { ...result, isApplied } : { ...result, status: 'running', isLate: true };
   }
 
-  /** Counts anew. A failure leaves no counts. */
+  /** Counts anew, and never rejects. A failure leaves no counts. Only one host of a database gets any. */
   count(): Promise<void> {
     const counted = (counts: InboxCounts[][]): void => {
       this.counts = counts.flat();

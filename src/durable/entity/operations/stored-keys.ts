@@ -4,7 +4,8 @@ import { MissingStorageError } from '../../storage/contract/reader.ts';
 import type { Storage } from '../../storage/index.ts';
 
 /**
- * Yields pages of keys without the name of the entity, in any order. A key may come twice.
+ * Yields pages of keys without the name of the entity, in any order. A key may come twice. The check of
+ * fields stops after a sample, so do not collect the pages.
  * @param all - lists the keys of a storage that has no pages
  */
 export async function* storedKeys(

@@ -8,7 +8,7 @@ import { KEPT } from '../../storage/formats/stored-sends.ts';
 import { feedOf, type StepRecord, type StoredTask } from '../../storage/formats/stored-tasks.ts';
 import { envelopeOf } from './states/values.ts';
 
-/** One commit of a key. `lists`, `rows` and `count` read what the envelope lacks. */
+/** One commit of a key. `lists`, `rows` and `count` read what the envelope lacks, until the look ends. */
 export interface Value extends Partial<Omit<Snapshot, 'value'>> {
   readonly envelope: Envelope;
 }

@@ -86,6 +86,7 @@ export interface Details {
   readonly endedRunCount?: number;
 }
 
+/** For a send from SQL, `value` has an empty envelope. */
 export async function detailsOf(value: Value, task: StoredTask, limit: number): Promise<Details> {
   const { count, steps } = await latestSteps(value, task, limit);
   const characters = Math.min(VALUE_CHARACTERS, Math.ceil(TIMELINE_CHARACTERS / steps.length));
@@ -109,6 +110,7 @@ export async function detailsOf(value: Value, task: StoredTask, limit: number): 
   };
 }
 
+/** Lists use this, so it may show no argument or result. `key` must be `escaped` already. */
 export function rowOf(entity: string, key: string, task: StoredTask): TaskRow {
   const isActive = task.status === 'running' || task.status === 'waiting';
   const step = isActive ? currentStep(task) : task.steps.find((one) => isStoppedAt(task, one));

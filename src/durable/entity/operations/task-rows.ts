@@ -143,6 +143,7 @@ function rowOf(connect: () => Promise<ClusterTasks>, row: Work, cursor: string):
   // A row that was listed before its run had failed has shown nothing that `force` could cover.
   let seen = row.status === 'failed' ? row.run : '';
   return {
+    // Users get each field of a `Work`. Only their key is unescaped: the commands need that of `row`.
     ...row,
     key: unescaped(row.key),
     status: row.status as ListedStatus,

@@ -1,4 +1,7 @@
-/** The words for tasks that `node.tasks()`, the command line and the page of the dashboard share. */
+/**
+ * The words for tasks that `node.tasks()`, the command line and the page of the dashboard share. That page
+ * runs in a browser, so this file and its imports must use nothing of Node.js.
+ */
 
 import { MAX_COUNTED_SENDS } from '../../storage/contract/inbox.ts';
 import type { StepKind, Succeeded } from '../../storage/formats/stored-tasks.ts';

@@ -127,7 +127,7 @@ export class TaskView {
     });
   }
 
-  /** Returns undefined if this node does not own the key. */
+  /** Returns undefined if this node does not own the key. The caller asks again, so change nothing then. */
   async command(
     entity: string,
     keyText: string,

@@ -108,7 +108,7 @@ interface Marks {
   readonly isOutbox?: true | undefined;
 }
 
-/** Work of any kind, as a host sends it. `kind` is that of the step. */
+/** Work of any kind, as hosts of all releases send it, so keep each field. `kind` is that of the step. */
 export interface TaskRow extends Omit<Run, 'kind' | 'stepKind'>, Marks {
   readonly kind: StepKind | undefined;
 }

@@ -83,6 +83,7 @@ export function listsOf(lists: Lists | undefined): ListId[] {
   return all.map(({ kind, name }) => ({ kind, name: escaped(name) }));
 }
 
+/** `value` must come from a look for `rows`. The page is sent, so its texts must be well formed. */
 export async function entriesOf(value: Value | undefined, query: EntryQuery): Promise<EntryPage> {
   const lists = value?.envelope.lists;
   const list = { kind: query.kind, name: unescaped(query.name) };

@@ -3,7 +3,7 @@
  * answers for all its keys, and starts none. `../task-view.ts` has their tasks.
  *
  * Times are milliseconds since 1970. Values are in the syntax of JavaScript, and long ones are cut. Keys and
- * names that come and go are `escaped`.
+ * names that come and go are `escaped`. Tools of other releases read the answers, so keep each field.
  */
 import { valueText } from '../../../../core/term/value-text.ts';
 import { exists } from '../../../storage/formats/envelope.ts';

@@ -1,6 +1,7 @@
 /**
  * A cursor has the position of a row, so it stays valid when the row changes or goes. It may come back from a
- * browser. Whatever it says, it can only narrow the query.
+ * browser. Whatever it says, it can only narrow the query. It may reach another node or release, so keep its
+ * format, and let it depend only on the definition, the query and the row.
  */
 import { show, wrongOption } from '../../../../core/checks.ts';
 import { termOf } from '../../../storage/formats/index-entry.ts';

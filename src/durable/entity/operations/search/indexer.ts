@@ -41,6 +41,7 @@ export class Indexer {
     this.#host = host;
   }
 
+  /** Runs in the host's own tick, so it must not throw or wait. */
   tick(nowMs: number): void {
     for (const { definition, holdings } of this.#host.hosted.values()) {
       const { index, storage } = definition.options;
@@ -64,7 +65,7 @@ export class Indexer {
     }
   }
 
-  /** A batch that came after this would open the storage again. */
+  /** The host awaits this before it closes the storage, which a later batch would open again. */
   async close(): Promise<void> {
     if (this.#passes.size > 0) await atMost(this.#host.system.clock, PATIENCE_MS, Promise.all(this.#passes));
   }

@@ -28,7 +28,7 @@ export interface Batch {
 
 interface Paging<Row> {
   readonly limit?: number | undefined;
-  /** Returns undefined if the key does not match. */
+  /** Returns undefined if the key does not match. Call it once a read: `task-counter.ts` counts in it. */
   pick(key: string, envelope: Envelope): Row | undefined;
   /** Returns the row of a key that needs no read. */
   known?(proposed: Proposed): Row | undefined;

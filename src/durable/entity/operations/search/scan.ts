@@ -47,7 +47,7 @@ export class Scan {
     this.#view = view;
   }
 
-  /** The result may lack its events, receipts and rows. */
+  /** The result may lack its events, receipts and rows. Do not wrap a `DamagedError`: callers skip it. */
   async head(definition: Definition, key: string): Promise<Envelope | undefined> {
     const reader = this.#readerOf(definition);
     if (reader === undefined) return await this.#ask(definition.name, key, false);
@@ -138,7 +138,10 @@ export class Scan {
     return known ?? (await this.#view.locate(new EntityAddress(entity, key))).node;
   }
 
-  /** @param key - as JSON, because a message cannot have half of a surrogate pair */
+  /**
+   * Hosts of other releases call this too, and `../../host/protocol.ts` checks the answer.
+   * @param key - as JSON, because a message cannot have half of a surrogate pair
+   */
   async peek(entity: string, key: string, parts: Parts): Promise<Answer> {
     const hosted = this.#host.hosted.get(entity);
     try {
@@ -152,7 +155,7 @@ export class Scan {
     }
   }
 
-  /** Returns a promise if a key is being read, so that no other host may get it yet. */
+  /** Returns a promise if a key is being read. Moves wait for it, or it could fence the next host. */
   ended(): Promise<unknown> | undefined {
     const reads = [...this.#host.hosted.values()].flatMap((hosted) => peeksOf(hosted)?.ended() ?? []);
     return reads.length === 0 ? undefined : Promise.all(reads);

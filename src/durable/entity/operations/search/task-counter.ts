@@ -86,6 +86,7 @@ export class TaskCounter {
     if (kept && running) await atMost(clock, RENEWAL_MS, running);
     // The renewal may have replaced or dropped the kept count. If none is kept, a count has just run.
     for (const { status, shard, count } of counting.kept?.tallies ?? (await running!)) {
+      // The tools add up the counts of all hosts, so each may count only the shards that it owns now.
       const field = FIELDS[status];
       if (field !== undefined && count > 0 && owned.has(shard)) counts[field] = (counts[field] ?? 0) + count;
     }

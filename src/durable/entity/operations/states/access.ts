@@ -67,7 +67,7 @@ export interface Hooks {
   readonly repairFlag?: string;
 }
 
-/** A value is damaged, and the message does not say that `put` can replace it. */
+/** A value is damaged, and the message does not say that `put` can replace it. The command line adds that. */
 export class RepairableError extends Error {}
 
 function unreadable(what: string, cause: unknown): Error {

@@ -1,7 +1,8 @@
 /**
  * Takes all shards of some entities from an arbiter (`src/durable/storage/contract/arbiter.ts`), as a host
  * would. A node that starts meanwhile gets none of them, so its calls wait. Call `take` once, `held` before
- * each change, and `release` at the end.
+ * each change, and `release` at the end. A host calls only `findsRival`, to tell a running copy from an
+ * interrupted one. Both find the rows of other programs by `NODE`, so that name must stay.
  */
 import { FencedError, messageOf } from '../../../../core/errors.ts';
 import type { Clock, TimerHandle } from '../../../../core/platform/clock.ts';

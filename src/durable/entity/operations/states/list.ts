@@ -8,6 +8,7 @@ export interface KeyCount {
   readonly keys: number;
 }
 
+/** Hosts may run meanwhile, so open no key here: that would fence its process, or create a row. */
 const pagesOf = (access: Access, entity: string | undefined): AsyncIterable<string[]> =>
   access.keyPages({ entity, withAbsent: false, unknown: () => {} });
 

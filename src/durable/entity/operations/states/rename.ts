@@ -27,7 +27,7 @@ interface Link {
 /**
  * Returns the keys of the entity that must keep their name for now, each with the reason. Such a key may have
  * no state yet, if a send is on its way to the key. Reads the keys of all entities, because only the sender
- * knows of a send.
+ * knows of a send. `copy.ts` reports the returned keys as failed, and copies the others.
  *
  * @param proceed - called before each key, and may throw
  */

@@ -105,7 +105,7 @@ export async function whole(value: Value, limits: Limits): Promise<Envelope | un
   return envelope && (await withRows({ ...value, envelope }, limits.rows));
 }
 
-/** Throws if an event or a receipt cannot be read. */
+/** Throws if an event or a receipt cannot be read. `Access.open` may then discard the key. */
 export async function readLists(value: Value | undefined): Promise<void> {
   if (value !== undefined) for await (const _ of listPagesOf(value));
 }

@@ -48,6 +48,7 @@ export async function alarmsOf(value: Value | undefined): Promise<StoredState['a
   return entriesOf(saved).map(([name, at]) => ({ name, at, ...schedules.get(name) }));
 }
 
+/** `value` must come from a look for `rows`. */
 export async function shown(value: Value | undefined): Promise<StoredState | undefined> {
   if (value === undefined || !exists(value.envelope)) return undefined;
   const { envelope } = value;
@@ -78,6 +79,7 @@ export async function shown(value: Value | undefined): Promise<StoredState | und
   };
 }
 
+/** `beamish states put` reads this back, and refuses a field that `src/tools/cli/states.ts` does not list. */
 export function documentOf(stored: StoredState): Record<string, unknown> {
   const { version, feeds, idempotencyKeys, tasks, tables } = stored;
   const alarms = stored.alarms.map((alarm) => ({ ...alarm, at: new Date(alarm.at).toJSON() }));

@@ -15,6 +15,7 @@ interface User {
   hasKeys(): boolean;
 }
 
+/** Other copies of this package use these too, so keep their shape. Each set has its oldest user first. */
 const users = shared('storage.users', () => ({
   byObject: new WeakMap<Storage, Set<User>>(),
   byPlace: new Map<string, Set<User>>(),
@@ -37,7 +38,10 @@ export function usersOf(storage: Storage): Set<User> {
   return all ?? new Set();
 }
 
-/** A node may call `connect()` for this long after its start, unless it starts a key before. */
+/**
+ * A node may call `connect()` for this long after its start, unless it starts a key before.
+ * `../../host/sharing/siblings.ts` waits as long.
+ */
 export const ALONE_MS = 3_000;
 
 /** The storages that one node uses. */

@@ -19,6 +19,7 @@ import { alarmsIn } from '../../../storage/formats/stored-alarms.ts';
 import { isTaskFeed, type StepRecord } from '../../../storage/formats/stored-tasks.ts';
 import { toJson } from '../../../storage/formats/tagged-json.ts';
 
+/** For this class, the command line advises a repair. So never use it for the value of a newer release. */
 export class DamagedHeadError extends Error {}
 
 /**
@@ -37,6 +38,7 @@ export function normalized(envelope: Envelope | undefined): Envelope | undefined
   const { state, version, alarms, lists } = envelope;
   if (!Number.isInteger(version) || !isPlain(alarms))
     throw new DamagedHeadError('its version or its alarms are damaged');
+  // `copy` and `put` save this, so they lose each field of an envelope that is missing here.
   const head = { state, version, ...alarmsIn(envelope), ...deathsIn(envelope), ...deletedIn(envelope) };
   if (lists === undefined) return head;
   const events = lists.events
@@ -96,6 +98,7 @@ export function save(
   appends: boolean,
 ): Promise<void> {
   const key = fullKey.slice(entityOf(fullKey).length + 1);
+  // There is no index entry, which needs the code of the entity. `../search/indexer.ts` adds it later.
   const details = {
     shard: shardOf(key, shardsOf(key === '')),
     alarm: wakeMsOf(envelope),

@@ -1,4 +1,4 @@
-/** The arguments of `postgres()`. They name no type of `pg`, so a program needs no `@types/pg`. */
+/** `connection/database.ts` must list each option. No type is from `pg`, so programs need no `@types/pg`. */
 
 /** The options of `postgres()`. */
 export interface PostgresOptions {

@@ -16,7 +16,7 @@ import type { Health } from './health.ts';
 import type { Statement } from './statement.ts';
 
 export interface Request {
-  /** A batch has each subject at most once. */
+  /** A batch has each subject at most once. Requests with the same subject may overtake each other. */
   readonly subject: string;
   /** How many bytes it sends or asks for. It gets the time limit once for each `MAX_BYTES`. */
   readonly size?: number;
@@ -32,6 +32,7 @@ export interface Answer {
 /** One statement, and how requests `Q` become its values. Its rows are the answers `A`. */
 export interface Kind<Q, A> {
   readonly sql: string;
+  /** Is called when the batch is sent, and again if a request is sent again. */
   values(requests: readonly Q[]): readonly unknown[];
   /**
    * Returns a cheaper statement for a request that is alone in its batch. If that returns a row, the request

@@ -4,6 +4,7 @@
  */
 import pg from 'pg';
 
+/** `failure.ts` would add wrong advice for the words SASL, SSL, certificate, timeout and terminated. */
 const UNBOUND =
   'channel_binding=require demands a login with SCRAM-SHA-256-PLUS, which the server does not offer. Give the role a SCRAM password, and use scram-sha-256 in pg_hba.conf, or remove the parameter';
 

@@ -64,7 +64,7 @@ export class Database {
   /** As a quoted identifier. */
   readonly schema: string;
   readonly schemaName: string;
-  /** Without the password. */
+  /** Has no password. `states()` takes two storages with the same place for one. */
   readonly place: string;
   /** Of the server. Undefined for a Unix socket. */
   readonly host: string | undefined;
@@ -243,6 +243,7 @@ export class Database {
     return {
       query: async <R>(sql: string, values: readonly unknown[], timeoutMs: number) => {
         if (!this.isMigrated) await this.prepare(own);
+        // This makes no settings. The SQL function `renew` makes those that a lease needs.
         return (await own.send([ISOLATION, this.#versionCheck, [sql, values]], timeoutMs)) as R[];
       },
       close: () => own.close(),

@@ -17,7 +17,7 @@ const UNREACHABLE = 'Check that the server runs and that this machine can reach 
 const POOL_IS_FULL =
   'Look for slow statements and for clients that are not released, or raise poolSize, or max of your Pool';
 
-/** What to do, by the code or the message of an error. */
+/** What to do, by the code or the message of an error, also of our own errors. The first match counts. */
 const ADVICE: readonly (readonly [RegExp, string])[] = [
   [
     /^28000 .*(no encryption|SSL off)/,
@@ -85,6 +85,7 @@ export class Failure extends Error {
   constructor(place: string, cause: unknown, code = refusalOf(cause), advice = adviceFor(cause, code)) {
     const reason = reasonOf(cause);
     super(`postgres() cannot use ${place}: ${reason}${advice === undefined ? '' : `. ${advice}`}`, { cause });
+    // Without a code, `connections.ts` closes the connection, and `batcher.ts` does not split the batch.
     this.code = code;
     this.reason = reason;
   }

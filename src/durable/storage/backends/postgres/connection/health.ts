@@ -16,7 +16,7 @@ const UNCONNECTED_MS = 3_000;
 const WARN_MS = 60_000;
 
 export class Health {
-  /** Why loads and saves fail. */
+  /** Why loads and saves fail. Each renewal stores it in the row of the host, which then gets no keys. */
   problem: string | undefined;
   readonly #database: Database;
   readonly #probe: string;
@@ -28,6 +28,7 @@ export class Health {
   constructor(database: Database) {
     const { schema } = database;
     this.#database = database;
+    // The numbers of arguments must match `../functions/`. The probe must write no row.
     this.#probe = [
       `PERFORM FROM ${schema}.open('{}', '{}')`,
       `PERFORM FROM ${schema}.open_owned(${Array(6).fill("'{}'")})`,
@@ -58,7 +59,8 @@ export class Health {
   }
 
   /**
-   * Probes if that is due, and resolves with the end of the probe. Called at each renewal of a lease.
+   * Probes if that is due, and resolves with the end of the probe. It must not reject: each renewal of a
+   * lease calls it, and most do not wait.
    * @param isDoubted - whether another host has a problem, which this one may have too
    */
   async check(isDoubted: boolean): Promise<void> {

@@ -12,6 +12,7 @@ export const simulatedProcess: { current?: () => object | undefined } = shared(
 
 /** Returns a function that returns the value of the calling process. Outside of simulations, there is one. */
 export function perProcess<T>(make: () => T): () => T {
+  // This runs in `postgres()`, so `make` must not connect. Callers must ask for the value at each use.
   const real = make();
   const simulated = new WeakMap<object, T>();
   return () => {

@@ -4,6 +4,7 @@ import { literal } from '../schema/names.ts';
 import { TABLES } from '../schema/schema.ts';
 import type { Statement } from './statement.ts';
 
+/** It must come before any query of its transaction. The SQL functions rely on this level. */
 export const ISOLATION: Statement = ["SET transaction_isolation = 'read committed'"];
 
 /** After many changes, wrong statistics would make a sort of all rows look cheap. */
@@ -33,6 +34,8 @@ export const seesAllRows = (schemaName: string): string => `NOT EXISTS (
  * - With `row_security` off, a statement fails instead of missing hidden rows.
  * - PostgreSQL keeps the plan of a `prepared` statement while a table grows, so that plan must use an index
  *   even if the table is empty now.
+ *
+ * Keep each setting local: the session may be the app's, or a pooler's. `Database.block` repeats some.
  *
  * @param appliesPolicies - an SQL condition for `row_security`
  */

@@ -20,6 +20,7 @@ export function isPool(source: unknown): source is pg.Pool {
   return typeof connect === 'function' && typeof idleCount === 'number' && typeof options === 'object';
 }
 
+/** For a URL, set no `max`: `database.ts` would prefer it to the option `poolSize`. */
 export function configOf(given: unknown): pg.PoolConfig {
   const source = tidy(given);
   // The pool hides the password in a property that is not enumerable.

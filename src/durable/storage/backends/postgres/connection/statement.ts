@@ -160,6 +160,7 @@ export class RoundTrip {
 function parameterOf(value: unknown): Buffer | string | null {
   if (value === null || value === undefined) return null;
   if (Buffer.isBuffer(value)) return value;
+  // This is an SQL array. Callers turn a JSON array into text themselves, and use `binaryArray` for bytes.
   if (Array.isArray(value)) return `{${value.map(elementOf).join()}}`;
   return typeof value === 'object' ? JSON.stringify(value) : String(value);
 }

@@ -7,7 +7,7 @@
  */
 import { PREFIX_LENGTH, STEM_BYTES, stemOfPlace } from '../schema/indexes.ts';
 
-/** Results are sorted by this start of the key, because an index cannot hold long keys. */
+/** Results are sorted by this start of the key. It must equal `PREFIX_OF_KEY`, which searches mix with it. */
 const PREFIX = `coalesce(left(c.key, ${PREFIX_LENGTH}), '')`;
 
 export const deleteTerms = (changes: string): string => `DELETE FROM index_terms WHERE ctid = ANY (ARRAY(

@@ -29,7 +29,10 @@ export const MAX_LOCKS = 64;
 export const hasNoRow = (id: string): string =>
   `(SELECT true FROM states WHERE id = ${id}) IS NULL AND (SELECT true FROM absent WHERE id = ${id}) IS NULL`;
 
-/** An SQL expression for a row `s` of `shards`, which only a claim inserts and nothing updates. */
+/**
+ * An SQL expression for a row `s` of `shards`, which only a claim inserts and nothing updates. `write` needs
+ * the shard before the first slash, and no space.
+ */
 export const CLAIM = "concat_ws('/', s.shard, s.host, s.xmin)";
 
 /** An SQL condition: a host of 0.3.0 is listed. Its renewals have no `version`. */

@@ -7,7 +7,7 @@ import { exactHead } from '../states/steady-head.ts';
 import { HAS_OLD_HOST, hasNoRow, lockKey } from './open-owned.ts';
 import { settings } from './settings.ts';
 
-/** How long `absent` keeps a row without `bytes`: that of a key that was only read, or was removed. */
+/** How long `absent` keeps a blank row. `write.ts` and `../states/states.ts` trust an open for half of it. */
 export const UNUSED_HOURS = 24;
 /** How much of the events and receipts of a key comes with its head. */
 const FIRST_PAGE_BYTES = 32_000;
@@ -18,7 +18,8 @@ const mayHaveRows = (bit: number): string => `k.bytes IS NOT NULL AND coalesce(k
 /**
  * The SQL function returns a row for each key that it has opened. `n` is the position in `ids`, from 1, and
  * bytes are in Base64. The row has the first page of the lists, and `rest` says where the next page starts.
- * `with_receipts` says for each key whether the lists include receipts.
+ * `with_receipts` says for each key whether the lists include receipts. An open sets `number` to 0, on which
+ * `../states/states.ts` and `../states/inline-sweep.ts` rely.
  *
  * A key that another transaction has locked gets no row, and the caller tries it again. `write.ts` explains
  * why calls cannot deadlock. Each call also deletes unused rows of `absent`: up to 64 more than it can add,

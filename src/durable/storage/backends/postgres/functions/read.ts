@@ -3,6 +3,7 @@
  *
  * Both functions are STABLE, so they see the snapshot of the calling statement. Their loops stop when a page
  * is full. `enable_sort = off` makes them follow the index, because a sort would first read all rows.
+ * `../tools/` calls them without a migration, and builds a `start` itself, so keep their formats.
  */
 import { settings } from './settings.ts';
 

@@ -1,6 +1,6 @@
 /** The SQL function `refuse_release`, which raises the error of `versionCheck` in `../schema/schema.ts`. */
 
-/** Our own SQLSTATE. */
+/** Our own SQLSTATE. It must stay, as must the signature: nodes use both after a later release migrates. */
 export const TOO_NEW = 'ZB002';
 
 export const refuseRelease = (schema: string): string => `

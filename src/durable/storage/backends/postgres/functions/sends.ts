@@ -83,7 +83,8 @@ $$;
  * Refuses a malformed send, and computes its lane. This is a trigger, because a sender may also insert rows
  * itself. Methods whose names begin with `$beamish:` would bypass `aroundCall`.
  *
- * The loop is `shardOf` of `../../../contract/shards.ts`, which hashes UTF-16 units.
+ * The loop is `shardOf` of `../../../contract/shards.ts`, which hashes UTF-16 units. `laneOf` in
+ * `../sends/send-rows.ts` must compute the same lane.
  */
 export const checkSend = (schema: string): string => `
 CREATE OR REPLACE FUNCTION ${schema}.check_send() RETURNS trigger

@@ -4,7 +4,7 @@
  */
 import { scrypt, scryptSync } from 'node:crypto';
 
-/** A guess costs 16 MiB of memory. */
+/** A guess costs 16 MiB. Never change the hash: nodes of two releases would take each other for foreign. */
 const COST = { N: 2 ** 14 } as const;
 const MARK_BYTES = 2;
 

@@ -56,6 +56,7 @@ function waitForHiddenNodes({ env, firstLookup }: StrategyContext): Follower['li
   };
 }
 
+/** A host calls these inside the renewal of its lease (`hosts.ts`), so they must not throw. */
 export interface Follower {
   listed(rows: readonly HostRow[]): void;
   failed(error: unknown): void;

@@ -105,6 +105,7 @@ export class HostSession implements Session {
   async #renew({ change, ...renewal }: Renewal): Promise<Renewed | 'refused'> {
     const host = this.#host;
     const showsCookies = this.#cookies?.isConfigured && host.entities.length > 0;
+    // `../functions/renew.ts` reads these fields by name.
     const request = {
       ...renewal,
       ...change,
@@ -122,6 +123,7 @@ export class HostSession implements Session {
     if (answer === null) return 'refused';
     const { hosts, claimed, sends = null } = JSON.parse(answer) as Answer;
     this.#sends?.renewed(sends);
+    // The lease must not wait for the probe, which needs the pool.
     void this.#health?.check(hosts.some(({ problem }) => problem !== undefined));
     return {
       hosts: hosts.map((row) => rowOf(row)),

@@ -21,6 +21,7 @@ export class Hosts implements Roster {
     this.#health = health;
   }
 
+  /** A host keeps one lease for each such function, so all entities must get the same one. */
   readonly arbiter: Arbiter = (host, cookies): SessionWithInbox => {
     const id = idOf(host.node, host.creation);
     this.#renewing.set(id, undefined);

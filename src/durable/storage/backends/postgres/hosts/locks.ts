@@ -70,6 +70,7 @@ export class Locks implements LockRows {
     });
   }
 
+  /** Only one batch runs at a time, because `LockRows` promises that calls for one row keep their order. */
   async #sendAll(): Promise<void> {
     while (this.#queue.length > 0) await this.#send(this.#nextBatch());
     this.#sending = undefined;

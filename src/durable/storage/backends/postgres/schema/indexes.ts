@@ -3,7 +3,8 @@
  * cannot hold long values, so it holds a *prefix* or a *stem*. Of two values, the lower one never has the
  * higher stem. A query reads all rows with the stems at its ends, and sorts them itself.
  *
- * Databases have these indexes, so a change needs a new version in `schema.ts`.
+ * Databases have these indexes, so a change needs a new version in `schema.ts`. The earlier migrations use
+ * these definitions too.
  */
 import { literal, quoted } from './names.ts';
 
@@ -80,6 +81,7 @@ export interface LateIndex {
   /** SQL conditions: it is ready; a step of its build is left. */
   readonly built: string;
   readonly lacks: string;
+  /** If the index is `built`, only the last step runs. */
   readonly steps: readonly string[];
 }
 

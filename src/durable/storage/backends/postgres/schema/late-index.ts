@@ -28,6 +28,7 @@ interface Target {
 /** Runs one statement, outside of a transaction block and without a time limit. */
 type Run = (sql: string) => Promise<Row[]>;
 
+/** Nobody awaits this, so it must not reject. Queries must work before it has ended. */
 export async function finishIndexes(target: Target, run: Run): Promise<void> {
   for (const index of lateIndexes(target.schemaName)) await finishIndex(target, index, run);
 }

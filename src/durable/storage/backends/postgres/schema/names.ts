@@ -13,4 +13,5 @@ export function checkName(option: string, given: string): string {
 }
 
 export const quoted = (name: string): string => `"${name.replaceAll('"', '""')}"`;
+/** Is safe only without backslashes, which `checkName` refuses. The result may stand inside `$$`. */
 export const literal = (name: string): string => `'${name.replaceAll("'", "''")}'`;

@@ -40,6 +40,7 @@ interface Target {
 type Send = (statements: readonly Statement[], timeoutMs: number) => Promise<Row[]>;
 
 export class Preparation {
+  /** Turns on the check of the version in each transaction. That check fails on an old or missing schema. */
   isDone = false;
   readonly #target: Target;
   readonly #onLateIndex: () => void;

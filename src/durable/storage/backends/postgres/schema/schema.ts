@@ -31,6 +31,7 @@ export const COMPATIBLE_WITH = 8;
 /** The oldest major version of PostgreSQL that can run the schema. */
 export const OLDEST_SERVER = 14;
 
+/** Add each new table. The grants, `beamish doctor` and the command for a restore use this list. */
 export const TABLES = [
   'states',
   'absent',
@@ -48,7 +49,7 @@ export const TABLES = [
 
 /** Statements of others queue behind a migration that waits for a lock, so it gives up soon. */
 const LOCK_MS = 100;
-/** Lets one migration run at a time. */
+/** Lets one migration run at a time. All releases must use this number. */
 const MIGRATION_LOCK = 'pg_advisory_xact_lock(7202511055)';
 /** An SQL expression: how many milliseconds a migration waits for the vacuum of one table to be canceled. */
 export const VACUUM_WAIT_MS =

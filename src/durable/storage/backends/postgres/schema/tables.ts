@@ -1,4 +1,7 @@
-/** The tables of a new schema. With each change here, add a migration with the same result to `schema.ts`. */
+/**
+ * The tables of a new schema. With each change here, add a migration with the same result to `schema.ts`.
+ * `../functions/` inserts into `entity_rows`, `shards` and `beamish_locks` by the order of their columns.
+ */
 import { dueIndex, entityIndex, expiryIndex, inlineExpiryIndex, keyIndex, PREFIX_LENGTH } from './indexes.ts';
 
 /**
@@ -120,7 +123,8 @@ CREATE TABLE ${schema}.entity_rows (
  * stamp on the rows of its publisher.
  *
  * A restart or a failover changes the stamp too. Running nodes keep their connections and leases through
- * that, and their next renewals make their ports visible again.
+ * that, and their next renewals make their ports visible again. `listOfHosts` in `../functions/renew.ts`
+ * sends a new column to all nodes, unless it omits it.
  */
 const hosts = (schema: string): string => `
 CREATE TABLE ${schema}.hosts (
@@ -150,7 +154,8 @@ CREATE INDEX shards_host ON ${schema}.shards (host);`;
 /**
  * An SQL expression for a row of `hosts`. The server's start tells snapshots and replicas apart, which share
  * all identifiers. A `CREATE DATABASE … TEMPLATE` differs only in the database, and a dump that is restored
- * under another schema's name only in the table.
+ * under another schema's name only in the table. This text is a part of the SQL function `renew`, so a change
+ * needs a new version.
  */
 export const STAMP =
   "concat_ws(' ', extract(epoch FROM pg_postmaster_start_time()), current_database(), tableoid)";

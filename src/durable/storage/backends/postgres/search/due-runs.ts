@@ -24,7 +24,7 @@ import { DUE_GROUP, IS_DUE, PREFIX_OF_KEY, QUEUED, RUNNING, TIE_BREAK } from '..
 /** To read so many rows costs about as much as a page of tasks. */
 export const SHORT_QUEUE = 256;
 
-/** More than the tasks of any key. */
+/** More than the tasks of any key. It is stored in `running`, so it must stay. */
 const SENDING = 2 ** 30;
 
 export interface DueColumns {

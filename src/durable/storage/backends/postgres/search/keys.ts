@@ -20,6 +20,7 @@ export function searchIn(database: Database): Required<Pick<Storage, 'due' | 'du
       `(SELECT alarm FROM ${table} WHERE shard = n AND alarm IS NOT NULL ORDER BY alarm LIMIT 1) < $1`,
   );
   const dueShards = `SELECT n FROM generate_series(0, ${shardsOf(false) - 1}) n WHERE ${isDue.join(' OR ')}`;
+  // The index `states_entity` has the ids in order only within one signature, so a page merges all of them.
   const page = `${withSignatures(schema)}
     SELECT key, encode(id, 'hex') AS last FROM signatures s, LATERAL (
       SELECT key, id FROM ${schema}.states WHERE entity = $1 AND signature = s.signature AND id > $2

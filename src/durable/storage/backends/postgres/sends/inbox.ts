@@ -82,6 +82,7 @@ export class SendsTable implements InboxTable {
     return { delivers, ...(looks && { revives }) };
   }
 
+  /** Runs inside the renewal of the lease, so it must not throw or wait. */
   renewed(look: Look | null): void {
     if (look !== null) this.#found(look, this.#claims);
     else if (!this.#listener.delivers) this.#listener.due([]);
@@ -120,6 +121,7 @@ export class SendsTable implements InboxTable {
 
   async take(take: Take): ReturnType<InboxTable['take']> {
     const { entity, outcomes, busy, nowMs } = take;
+    // `take_sends` reads these fields by name, also those of `take`.
     const request = {
       ...take,
       run: this.#run,

@@ -95,6 +95,7 @@ function contentOf(args: string, context: string): Pick<TakenSend, 'args' | 'lon
   }
 }
 
+/** Must not throw, or one bad row would fail each `take` that has it. Such a send gets a `flaw` instead. */
 export function takenOf(
   { args, context, isHeld, ...row }: TakenRows['sends'][number],
   nowMs: number,

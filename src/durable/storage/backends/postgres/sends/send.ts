@@ -63,6 +63,7 @@ function jsonbOf(whole: unknown): string | undefined {
 
 /** Reads the column `args`. @throws Error if a sender has written malformed tags, and the guard's error */
 export function argsIn(text: string, guard?: HeapGuard): unknown[] {
+  // Rows outlast an upgrade, and any program may write them, so each form must stay readable.
   const json = guard ? parseGuarded(text, guard) : JSON.parse(text);
   if (Array.isArray(json)) return json;
   const tagged = `${json[TAGGED]}`;

@@ -48,6 +48,7 @@ function swept(
   try {
     const head = withLongNames(codec.decode(bytes));
     if (isAppended(head)) {
+      // A steady head has no inline receipts, so it never gets here. Short names would misplace its tail.
       const { events, receipts } = listsIn(codec, head);
       const left = { events, receipts: receipts?.filter((one) => one[1] > untilMs) };
       const wasOpenedAgain = row.number === 0;
@@ -60,7 +61,7 @@ function swept(
   return { bytes, expiry: untilMs + UNREADABLE_MS };
 }
 
-/** Yields after each batch. */
+/** Yields after each batch. @param untilMs - the time of the slowest host's clock, from `sweep.ts` */
 export async function* sweepInline(database: Database, untilMs: number): AsyncGenerator<void> {
   const codec = new StateCodec();
   for (const name of ['states', 'absent']) {

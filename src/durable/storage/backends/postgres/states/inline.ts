@@ -23,7 +23,7 @@ import type { EncodedEvent } from './steady-head.ts';
 const MAX_ENTRIES = 4;
 const MAX_BYTES = 500;
 
-/** The bits of the column `inline`, which tells the SQL functions that a list has no rows. */
+/** The stored bits of the column `inline`, which tells the SQL function `open` that a list has no rows. */
 export const INLINE_EVENTS = 1;
 export const INLINE_RECEIPTS = 2;
 const BOTH = INLINE_EVENTS | INLINE_RECEIPTS;

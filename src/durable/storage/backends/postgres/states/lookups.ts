@@ -46,6 +46,7 @@ export class Lookups {
   async find(id: string, receipt: string, ahead: Lookahead | undefined): Promise<Receipt | undefined> {
     let asked: readonly string[] | undefined;
     const receipts = (): readonly string[] => {
+      // The batcher calls this late, and again for a retry, but `ids` may be called only once.
       asked ??= [receipt, ...(ahead?.ids() ?? [])];
       return asked;
     };

@@ -20,7 +20,7 @@ interface Open extends Request {
 export interface Opened extends Answer, Omit<Page, 'version'> {
   /** Null if the key was only read. */
   readonly new_token: string | null;
-  /** Set if the key had no row, and the host owns its shard. */
+  /** Set if the key had no row, and the host owns its shard. `states.ts` tells null from absent (no host). */
   readonly claim?: string | null;
 }
 

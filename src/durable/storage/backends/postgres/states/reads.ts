@@ -15,7 +15,7 @@ export interface Stored {
 
 /** Only the first page has the head. */
 export interface Page extends Stored {
-  /** The token and the number of the key's row. Each open and each write changes it. */
+  /** `TOKEN/NUMBER` of the key's row, which each open and write changes. `States.open` builds this too. */
   readonly version: string | null;
   /** Where the next page begins, if there is one. */
   readonly rest: string | null;
@@ -48,6 +48,7 @@ export class Reads {
           WITH ORDINALITY k (id, start, with_receipts, size, n)
         LEFT JOIN LATERAL (${rows.join(' UNION ALL ')} LIMIT 1) r ON true,
         ${schema}.read_lists(id, start::jsonb, with_receipts, size) lists`,
+      // Tools read with this statement too, and must not migrate the schema.
       method: 'look',
       values: (reads) => [
         idArray(reads.map(({ subject }) => subject)),

@@ -11,7 +11,7 @@ interface RowRead extends Request {
 
 /** All of it is of one moment. */
 export interface FoundRows {
-  /** Those of the key's row. Null if it has none. */
+  /** Those of the key's row, or null without one. `States.readRows` fences a stale reader by them. */
   readonly token: string | null;
   readonly number: number | null;
   /** Keys, and values in Base64, in turns. Null if the table is missing. */
@@ -58,6 +58,7 @@ export class RowReads {
   }
 
   async read(id: string, range: RowRange): Promise<FoundRows> {
+    // Each read has its own subject, so that the reads of one key can share a statement.
     const subject = `${id}${this.#count++}`;
     return (await this.#batcher.add({ subject, size: range.limit * ROW_BYTES, id, range }))!;
   }

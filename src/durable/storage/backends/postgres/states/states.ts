@@ -83,7 +83,7 @@ interface Token {
   headBytes: number;
 }
 
-/** As JSON, each receipt has the hash of its id. */
+/** `../functions/write-lists.ts` reads these fields by name. As JSON, a receipt has the hash of its id. */
 interface ListChange extends ListRows {
   /** The number of the head's tail among `events` (`steady-head.ts`). Any other tail is deleted. */
   readonly tailAt?: number;

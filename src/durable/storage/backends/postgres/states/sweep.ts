@@ -1,6 +1,7 @@
 /**
  * The sweep of `postgres()` (`../../../contract/sweeper.ts`). Each host sweeps the whole schema. Its
  * statements skip locked rows, so hosts wait neither for each other nor for a write, and cannot deadlock.
+ * `states()` also sweeps, with the time 0, at which nothing has expired.
  */
 import type { Sweeper } from '../../../contract/sweeper.ts';
 import type { Database } from '../connection/database.ts';

@@ -94,6 +94,7 @@ export class ValueCodec {
     if (isSteady) {
       // The tail is a row of `events`.
       const inline = { ...inlineOf(whole, true), events: undefined };
+      // This head keeps its long names, because `steadyHead` finds the tail by a name.
       const { bytes, tail } = steadyHead(this.codec, { ...headOf(head), inline: inlineField(inline) });
       return { head: bytes, inline, tail };
     }

@@ -21,7 +21,7 @@ export interface Content {
   readonly signature?: string | undefined;
   /** A `rowText` of `columns.ts`. */
   readonly terms?: string | undefined;
-  /** Set if the key probably exists, and keeps its lists and its index entry. */
+  /** Set if the key probably exists, and keeps its lists and index entry. Never set for a first write. */
   readonly isOnlyHead?: boolean;
 }
 
@@ -37,6 +37,7 @@ export interface Write extends Request {
 
 export type Refused = Answer & { readonly refusal: 'locked' | 'fenced' | 'missing' };
 
+/** The order is that of the parameters of `write` in `../functions/write.ts`. */
 function valuesOfWrites(writes: readonly Write[]): unknown[] {
   const all = <T>(pick: (write: Write) => T): T[] => writes.map(pick);
   const texts = (pick: (write: Write) => string | undefined): Buffer => binaryArray('text', all(pick));

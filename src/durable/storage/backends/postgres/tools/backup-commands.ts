@@ -34,7 +34,7 @@ const dropSchema = (schema: string): string =>
     'USING DETAIL = own;',
   ].join(' ');
 
-/** @param source - the first argument of `postgres()` */
+/** An error message shows the commands, so they may have no secret. @param source - as for `postgres()` */
 export function backupCommands(source: unknown, schemaName: string, path: string): BackupCommands {
   const url = word(urlOf(configOf(source)));
   const file = path.startsWith('-') ? `./${path}` : path;

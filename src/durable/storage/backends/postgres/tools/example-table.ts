@@ -25,6 +25,7 @@ export function exampleTable(url: string, name: string): Storage {
   // The table is found by the URL's `search_path`, and no schema of ours is used.
   const database = new Database(url, { schema: 'beamish', timeout: WAIT_MS, connectTimeout: WAIT_MS });
   const place = database.place.replace(/^schema \w+/, () => `table ${name}`);
+  // Use only `look`: `query` would create our schema in the user's database.
   const look = <R>(sql: string, ...values: readonly unknown[]): Promise<R[]> =>
     database.look<R>(sql, values).catch((error: unknown) => {
       // No such table, or no such column.

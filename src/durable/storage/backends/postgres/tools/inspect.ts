@@ -97,6 +97,7 @@ export function inspectionIn(database: Database, states: () => States): Inspecti
     }
   };
 
+  // A host makes a reader for each read of a key. So it must be cheap, and `close` must leave the pool open.
   const reader = (): Reader => {
     const free: Snapshots[] = [];
     let check: Promise<void> | undefined;

@@ -51,6 +51,7 @@ export function listReads(
     events: async ({ feed, from, to, reverse, limit }) => {
       const found = events?.filter(([at, number]) => at === feed && number >= from && number < to);
       if (found !== undefined) return (reverse ? found.reverse() : found).slice(0, limit);
+      // A page may be short, but needs one event of any size: callers take an empty page for the end.
       const order = `ORDER BY number ${reverse ? 'DESC' : ''}`;
       const sql = `SELECT encode(bytes, 'base64') AS event FROM (
           SELECT number, bytes, sum(length(bytes)) OVER (${order}) - length(bytes) AS earlier FROM ${schema}.events
