@@ -15,6 +15,7 @@ interface Parts {
   readonly departure: Departure;
 }
 
+/** Must not wait or throw, or the later actions of the step are late or lost. It may call `core.step`. */
 export function perform({ core, messenger, transfers, router, departure }: Parts, action: Action): void {
   const { system, options, hosted, routes, moves, peers } = core;
   const { clock, logger } = system;
@@ -81,6 +82,7 @@ export function perform({ core, messenger, transfers, router, departure }: Parts
       hosted.get(action.entity)!.runEnds();
       break;
     case 'stop processes':
+      // The driver has already turned this action into orders for the processes.
       hosted.get(action.entity)!.alarms.times.clear();
       break;
     case 'too few': {

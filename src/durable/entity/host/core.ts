@@ -95,6 +95,7 @@ export class HostCore implements Host {
   readonly hosted = new Map<string, HostedEntity>();
   /** One for each storage that takes sends from SQL. */
   readonly inboxes: Inbox[] = [];
+  /** Set by `moves/departure.ts` when a drain or a stop begins. */
   isEnding = false;
   /** The timer of the action `settle`. */
   settling: TimerHandle | undefined;
@@ -115,6 +116,7 @@ export class HostCore implements Host {
     const nowMs = this.upkeep.nowMs();
     this.machine = new HostMachine({ node, creation, weight, entities: this.#holdings, nowMs, port });
     this.driver = new Driver(this.machine, this.#keys, this.#arbitrations);
+    // These parts get an incomplete core: their constructors must not read the fields that are set later.
     this.marks = new StorageMarks(this);
     this.stamps = new StorageStamps(this);
     this.storageCheck = new StorageCheck(this);

@@ -4,7 +4,8 @@
  * nodes and entities it has. `messenger.ts` is the only caller.
  *
  * A whole heartbeat has the number of its *outline*: all but its times. A receiver that confirms this number
- * gets only the times from then on, until the outline changes, and unless it is in `unread`.
+ * gets only the times from then on, until the outline changes, and unless it is in `unread`. A new field of a
+ * heartbeat must go into the text of the outline or into `Pulse`, or receivers keep its old value.
  */
 
 import { fields, number, optional, recordOf, type TypeOf } from '../../../core/term/shape.ts';
@@ -15,7 +16,7 @@ import { storageNews } from './sharing/storage-news.ts';
 export const wholeBeat = fields({ ...OF_BEAT, outline: optional(number), storages: optional(storageNews) });
 export type WholeBeat = TypeOf<typeof wholeBeat>;
 
-/** `echoMs` is the receiver's time in `hears`. */
+/** It is sent, so its positions are fixed (`protocol.ts`). `echoMs` is the receiver's time in `hears`. */
 export type Pulse = readonly [
   from: string,
   outline: number,
@@ -77,6 +78,7 @@ export class DeltaEncoding {
     );
   }
 
+  /** No outline has the number 0, so a receiver confirms 0 to ask for a whole heartbeat. */
   confirmed(node: string, outline: number): void {
     this.#peer(node).confirmed = outline;
   }

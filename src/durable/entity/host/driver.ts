@@ -49,6 +49,7 @@ export type Taken = TypeOf<typeof takenShape>;
 
 export const NOT_TAKEN: Taken = { shards: [], running: [] };
 
+/** The search copies the machines and all their parts, so keep no state in `#` fields or closures. */
 export class Driver {
   readonly host: HostMachine;
   readonly entities: ReadonlyMap<string, Keys>;

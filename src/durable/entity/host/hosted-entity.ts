@@ -389,6 +389,7 @@ export class HostedEntity implements KeyHost {
     this.#sweep?.ended(keyProcess.fullKey);
     if (why === 'idle' && this.alarms.stuckAlarms.has(key)) this.alarms.skipped.add(key);
     this.step(key, { type: 'left', state });
+    // The end sends the begun calls with idempotency keys again. The rest must follow them in this turn.
     keyProcess.end(why);
     this.#links.router.redeliver(new EntityAddress(this.name, key), rest);
   }
@@ -429,7 +430,6 @@ export class HostedEntity implements KeyHost {
 
   // ---- Time ----
 
-  /** Called when this host has got these shards. */
   took(shards: readonly number[]): void {
     // Until the arbiter agrees, their last owner may still set alarms.
     if (this.leases === undefined) this.claimed(shards);
@@ -443,7 +443,7 @@ export class HostedEntity implements KeyHost {
     this.#selfStarts.startSingleton();
   }
 
-  /** Called once a second. */
+  /** Called once a second. New work here must also show in `idleMs`, or a simulation skips it. */
   tick(nowMs: number): void {
     this.#selfStarts.startSingleton();
     this.pacer.tick(nowMs);

@@ -16,7 +16,9 @@
  * `upkeep` is the clock of heartbeats and leases, whose idle time a simulation may skip. Never compare its
  * times with those of `clock`.
  *
- * The constructor lists the parts. Each needs only those before it, and must not call `core.step` there.
+ * The constructor lists the parts. Each needs only those before it, and must not call `core.step` there. A
+ * node then calls `services` and `start`, and at its end `departure.leave` (in a drain), `stop`,
+ * `departure.finish` and `close`.
  */
 
 import { messageOf } from '../../../core/errors.ts';
@@ -198,7 +200,7 @@ export class Entities {
     return waitsOf(this.#core, this.oldWork);
   }
 
-  /** Why this node gets no keys now. */
+  /** Why this node gets no keys now. Each entry makes the node unready, unlike `siblings.problems`. */
   get problems(): string[] {
     const ofLeases = Array.from(this.#storages.leases.values(), ({ problem }) => problem);
     return [...ofLeases, this.#core.storageHold.problem].flatMap((problem) => problem ?? []);
@@ -301,7 +303,7 @@ export class Entities {
       isHost || this.router.holds ? core.upkeep.setTimeout(() => this.#tick(), BEAT_MS) : undefined;
   }
 
-  /** Tells a simulation for how long it may leave out `#tick`. */
+  /** Tells a simulation for how long it may leave out `#tick`. Keep it in step with the work there. */
   #worker(): UpkeepWorker {
     const { system, machine, hosted, moves, inboxes } = this.#core;
     const isBusy = (): boolean =>
@@ -334,7 +336,6 @@ export class Entities {
     this.#core.storageCheck.nodeUp(node, creation);
   }
 
-  /** Called when an Erlang or Elixir node has connected. */
   beamNodeUp(node: string): void {
     this.view.connectedMs.set(node, this.#core.system.clock.nowMs());
   }
@@ -361,7 +362,7 @@ export class Entities {
       this.#core.system.clock.clearTimeout(timer);
   }
 
-  /** Called when the last process has ended. */
+  /** Called when the last process has ended. End each user of a storage first, or it opens that again. */
   async close(): Promise<void> {
     this.#uses.end();
     this.#core.stamps.close();

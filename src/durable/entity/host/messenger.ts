@@ -27,7 +27,6 @@ export class Messenger {
     this.#deltas = new DeltaEncoding(core.system.node);
   }
 
-  /** Called when a connection is lost. */
   forget(node: string): void {
     this.#deltas.forget(node);
   }
@@ -39,6 +38,7 @@ export class Messenger {
       else this.#core.peers.cast(to[at]!, 'pulse', beat);
   }
 
+  /** Must end with exactly one reply, also after a failure, or the machine never reports again. */
   async report({ to, report, hops, id }: Extract<HostAction, { type: 'send report' }>): Promise<void> {
     const call = (method: HostMethod, sent: unknown) => this.#core.peers.call(to, method, [sent, hops]);
     const answer = id === undefined ? this.#deltas.report(to, report, call) : call('report', report);
@@ -66,6 +66,7 @@ export class Messenger {
       },
       hasOutline: (node: string, outline: number) => this.#deltas.confirmed(node, outline),
       report: (report: Report, hops: number) => {
+        // Only a report that comes directly can be the base of short ones, which are never passed on.
         if (hops === 1) this.#deltas.gotReport(report);
         const reply = self.deferReply<Reply | undefined>();
         this.#reported(report, hops, reply.reply);

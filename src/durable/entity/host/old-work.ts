@@ -17,7 +17,7 @@ import type { RunningStep } from '../key/steps.ts';
 import type { HostCore } from './core.ts';
 
 const HUNG_MS = 3_600_000;
-/** Longer than a deploy in which an entity has no host for a while. */
+/** Longer than a deploy in which an entity has no host. `waits.ts` also uses it, for permits and slots. */
 export const OVERDUE_MS = 600_000;
 const CHECK_MS = 600_000;
 /** If a check must read many keys, it pauses for this many times as long as it has taken. */
@@ -68,7 +68,6 @@ export class OldWork {
     return counts;
   }
 
-  /** Called once a second. */
   tick(nowMs: number): void {
     for (const { steps } of this.#core.hosted.values())
       for (const step of hungAmong(steps.running, nowMs))
@@ -106,7 +105,7 @@ export class OldWork {
 
   // ---- Unhosted work ----
 
-  /** Called by the search for alarms, for an entity that has due keys, and does not use the storage here. */
+  /** The search for alarms calls this for each due key of an entity that does not use the storage here. */
   met(storage: Storage, entity: string): void {
     if (this.#suspected.has(storage) || this.#hasHost(entity)) return;
     this.#suspected.set(storage, new Map());

@@ -37,12 +37,12 @@ export class Peers {
     return this.answering().filter((peer) => mutual.includes(peer));
   }
 
-  /** The same, each as the name of its present start. */
+  /** The same, each as the name of its present start, which copies and marks of deaths are compared with. */
   hosts(): string[] {
     return this.hostNodes().map((peer) => holderOf(peer, this.#detector.lastBeat(peer)!.creation));
   }
 
-  /** Returns false if the next message should wait. */
+  /** Returns false if the next message should wait. Throws if an argument cannot be encoded. */
   cast(node: string, method: HostMethod, args: readonly unknown[]): boolean {
     return this.#system.tell(this.#system.outside, new At(node, atom(ENTITIES)), method, args);
   }

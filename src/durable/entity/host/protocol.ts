@@ -2,7 +2,9 @@
  * The forms of the requests that hosts send to each other, and of their answers. `service.ts` checks each one
  * before it changes anything, because a wrong value in the state would fail later, and again at each tick.
  *
- * Two successive releases work in one cluster, so a new field or argument must be `optional` here.
+ * Two successive releases work in one cluster, so a new field or argument must be `optional` here. Elixir
+ * also sends `snapshot`, `keyHere`, `mark` and `followStamps`, and gets `stamped`
+ * (`src/elixir/lib/beamish/entity/`).
  */
 
 import { Pid } from '../../../core/term/identifiers.ts';

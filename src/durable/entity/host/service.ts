@@ -33,6 +33,7 @@ export function serviceOf(parts: Parts): AnyActor {
   const { core, messenger, transfers, siblings, deadlocks, view, search } = parts;
   const { hosted, routes, moves, copies } = core;
   const service = actor(ENTITIES, (self) => {
+    // Nobody would repeat a refused request, so the heap guard must let these pass.
     core.system.lookup(self.pid)!.extra.replicates = true;
     return checkingArguments({
       ...view.methods(self),
@@ -46,6 +47,7 @@ export function serviceOf(parts: Parts): AnyActor {
         core.step({ type: 'report' });
       },
       take: (transfer: Transfer) => transfers.take(transfer),
+      // Must take effect at once, because the sender takes the answer to its next `willSend` as the receipt.
       state: (
         from: string,
         entity: string,

@@ -7,6 +7,7 @@ import { type OldWork, OVERDUE_MS } from './old-work.ts';
 
 const MAX_LIMITER_KEYS = 100;
 
+/** The result is sent to other nodes. Each `reason` has its text in `tools/admin/dashboard/problems.ts`. */
 export function waitsOf({ system, hosted }: HostCore, oldWork: OldWork): Wait[] {
   const limiters = limiterLoads(system)
     .filter(

@@ -15,7 +15,7 @@ import { ABSENT_MS } from '../../storage/contract/arbiter.ts';
 import { expiryOf, type Reach, type Watched } from './other-hosts.ts';
 
 export class Admission {
-  /** For the next renewal. Undefined unless this host is outside. */
+  /** Undefined unless this host is outside. Then it tells the arbiter whether to create the row. */
   joins: boolean | undefined;
   /** The last foreign host that has shown a sign of life. */
   seen: { readonly node: string; readonly atMs: number } | undefined;

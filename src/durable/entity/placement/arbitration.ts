@@ -78,6 +78,7 @@ const probe = ({ node, creation, formerPort, port = formerPort }: HostRow): Arbi
   port ? [{ type: 'probe', node, creation, port, mayBeForeign: formerPort !== undefined }] : [];
 
 export class Arbitration {
+  /** Each entity adds itself before the first step. They all get the same lease, which `Leases` relies on. */
   readonly entities = new Map<string, Holdings>();
   wakeMs = Number.POSITIVE_INFINITY;
   /** How long handlers may start after a renewal was sent. */

@@ -117,7 +117,7 @@ export class Backlogs {
 
   // ---- What follows from it ----
 
-  /** The part of this host's heartbeat that the other backlogs read. */
+  /** This host's part of a heartbeat. Send `unread` also if it is empty, or the others ignore our backlog. */
   toBeat(nowMs: number): Pick<Beat, 'unread' | 'backlogged'> {
     const hosts = [...this.hosts].filter(([, { readMs }]) => nowMs - readMs <= LOST_MS);
     const isLate = ({ readMs, answeredMs }: Host): boolean =>

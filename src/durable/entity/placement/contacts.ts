@@ -38,7 +38,8 @@ export class Contacts {
 
   /**
    * Notices a pause of this program, and returns its kind. The host then forgets what it has heard. It awaits
-   * the connected hosts as after its start, and any other host counts as lost.
+   * the connected hosts as after its start, and any other host counts as lost. Any gap of 3 s between
+   * two calls counts as a pause.
    */
   wake({ nowMs, missing }: Around, isHost: boolean): 'alone' | 'among hosts' | undefined {
     const wasPaused = isHost && nowMs - this.awakeMs > 3 * BEAT_MS;

@@ -16,7 +16,7 @@ import { releaseIn, versionIn } from './release.ts';
 import type { Give, Reply, Report, TableData } from './reports.ts';
 import { type Rights, Term } from './term.ts';
 
-/** How long a new coordinator waits for heartbeats of hosts that it does not know yet. */
+/** How long a new coordinator waits for unknown hosts. Then `host-machine.ts` asks all hosts to report. */
 export const SETTLE_MS = 500;
 /** How many shards of one entity may move at the same time. Few, so that only few callers wait. */
 const MOVES = 64;

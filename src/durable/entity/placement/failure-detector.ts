@@ -17,12 +17,13 @@ import {
   string,
 } from '../../../core/term/shape.ts';
 
+/** Also the period of the host's tick, which many parts take to be a second. */
 export const BEAT_MS = 1_000;
 /** A node that was silent for this time gets no calls until its next heartbeat. */
 export const SILENT_MS = 3_000;
 /** A node that was silent for this time counts as lost. */
 export const HEARD_MS = 5_000;
-/** How long a host may run processes after it has asked for its lease. */
+/** How long a host may run processes after it has asked for its lease. All releases must agree on it. */
 export const LEASE_MS = 10_000;
 /**
  * After this time without a sign of life, a host has no lease any more, so its shards are free. The clocks of
@@ -38,7 +39,7 @@ const GIVE_UP_MS = 3_600_000;
 /** After this time, no heartbeat contains the name of a lost coordinator any more. */
 const FORGET_MS = 60_000;
 
-/** The fields of a heartbeat. Make each new one `optional`, because successive releases work together. */
+/** Make each new field `optional`, for the last release, and add it to `../host/delta-encoding.ts`. */
 export const OF_BEAT = {
   from: string,
   creation: number,

@@ -1,4 +1,9 @@
-/** Sets `Holdings.isHeldBack` while a host may have the wrong storage (`../host/sharing/storage-hold.ts`). */
+/**
+ * Sets `Holdings.isHeldBack` while a host may have the wrong storage (`../host/sharing/storage-hold.ts`).
+ * Only `host-machine.ts` calls it. `holdAll`, `suspend` and `release` may come in any phase and order.
+ * `resume` comes only in the phase `resuming`: right after `release`, and at each reply until it returns
+ * true.
+ */
 import type { Holdings } from './holdings.ts';
 import type { Reply } from './reports.ts';
 
@@ -18,7 +23,10 @@ export class Hold {
     this.entities = entities;
   }
 
-  /** Whether the host has only some of the shards of an entity that is held back. Alone, it takes all. */
+  /**
+   * Whether the host has only some of the shards of an entity that is held back. Alone, it takes all. So it
+   * has given the others away in conflicts, and may lose the rest too.
+   */
   get keepsRest(): boolean {
     return [...this.entities.values()].some(
       ({ isHeldBack, owned, giving, shards }) =>
@@ -31,7 +39,7 @@ export class Hold {
     for (const holdings of this.entities.values()) holdings.isHeldBack = true;
   }
 
-  /** Holds the entity back, and gives up its shards. */
+  /** Holds the entity back, and gives up its shards, also those that a quorum has confirmed (`seat.held`). */
   suspend(entity: string): void {
     this.unreleased = [...this.unreleased, entity];
     const holdings = this.entities.get(entity)!;
@@ -52,8 +60,10 @@ export class Hold {
    * @param others - how many other hosts it hears or awaits
    */
   resume(reply: Reply | undefined, others: number): boolean {
+    // `giving` has the shards that are moving away, `losing` those lost in a conflict. `moves.ts` owns both.
     const all = [...this.entities.values()];
     const hasShards = all.some(({ owned, giving }) => owned.size + giving.size > 0);
+    // All other hosts have reported (`partSize` counts this one too), and no lost shard is still moving.
     const isAgreed =
       reply !== undefined &&
       reply.partSize > others &&

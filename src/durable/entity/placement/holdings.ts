@@ -52,13 +52,13 @@ export class Holdings {
   readonly owned = new Set<number>();
   /** Shards on their way to another host. Calls to their keys wait, unless a process still runs here. */
   readonly giving = new Map<number, string>();
-  /** The shards in `giving` that this host has lost in a conflict. */
+  /** The shards in `giving` that this host has lost in a conflict. Only `moves.ts` changes the two. */
   readonly losing = new Set<number>();
-  /** Moves that have ended, and that the coordinator does not know yet. */
+  /** Ended moves that the coordinator does not know yet. Only append: a reply removes them by count. */
   given: (readonly [shard: number, to: string])[] = [];
   /** Shards of which this host has refused a key, because newer code has stored it. */
   readonly unreadable = new Set<number>();
-  /** When the lease ends, on the clock of this node. */
+  /** When the lease ends, on the clock `upkeep`. */
   leaseMs = Number.NEGATIVE_INFINITY;
   /** The same on the wall clock, which goes on while the machine is suspended. Only an arbiter sets it. */
   leaseWallMs = Number.POSITIVE_INFINITY;
@@ -99,6 +99,7 @@ export class Holdings {
     return new Set([...claims.possible].filter((shard) => !this.has(shard)));
   }
 
+  /** Call `Voter.vote` first. A value that changes often would keep each report from being a short one. */
   report({ busy = [], pausing = [] }: StepsReport = {}): EntityReport {
     const { seat } = this;
     const standing = this.isHeldBack && !isBarred(this.standing) ? 'barred' : this.standing;

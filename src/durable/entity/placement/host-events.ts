@@ -21,7 +21,7 @@ export interface MissingHost {
   readonly isConnecting: boolean;
 }
 
-/** What the machine can ask during a step. */
+/** What the machine can ask during a step. None of these functions may begin another step. */
 export interface Around {
   readonly nowMs: number;
   readonly wallMs: number;
@@ -117,7 +117,7 @@ export type HostAction =
   | { readonly type: 'renew connection'; readonly node: string }
   /** Discovery ignores connected nodes, so it would not answer the next start of a node that has ended. */
   | { readonly type: 'close connection'; readonly node: string }
-  /** Sends a report to the coordinator, or towards it. `id` is undefined for our own report. */
+  /** Sends a report towards the coordinator. Our own has no `id`, and needs exactly one `replied`. */
   | {
       readonly type: 'send report';
       readonly to: string;
@@ -138,6 +138,7 @@ export type HostAction =
   | { readonly type: 'too few'; readonly entity: string }
   /** Other hosts have deleted the row of this one at the arbiter of the entity. */
   | { readonly type: 'evicted'; readonly entity: string }
+  /** Answer with `move`, then with `moved` for each action `give`, and at last with `moves over`. */
   | { readonly type: 'order moves'; readonly orders: readonly Give[] }
   /** If this host leaves, it may have given all its shards away by now. */
   | { readonly type: 'check end' }

@@ -63,7 +63,7 @@ export class HostMachine {
    * new coordinator sends its first table only when it expects no further host.
    */
   hasJoined = false;
-  /** See `Report.isStandby`. */
+  /** See `Report.isStandby`. `../host/sharing/siblings.ts` sets it. */
   isStandby = false;
   private readonly node: string;
   private readonly creation: number;
@@ -210,6 +210,7 @@ export class HostMachine {
       case 'move':
         for (const group of beginMoves(this.entities, event.orders)) this.do({ type: 'give', group });
         break;
+      // The driver drops all actions of `moved`, and reads only the first action of `take`.
       case 'moved':
         endMove(this.entities, event.group, event.taken);
         break;

@@ -9,7 +9,7 @@ import { isBarred } from './holdings.ts';
 import { releaseIn } from './release.ts';
 import type { Part, Report } from './reports.ts';
 
-/** Whether the lease for a report is certainly over. */
+/** Whether the lease for a report is certainly over. The roster of `term.ts` relies on it too. */
 export const hasDroppedOut = (arrivedMs: number, nowMs: number): boolean => nowMs - arrivedMs > LOST_MS;
 
 export interface Member {
@@ -65,6 +65,7 @@ export class Members {
     }
     // Reports take different times to arrive, so a part keeps the start that was computed first.
     if (member.report.part?.id !== report.part?.id) member.partStartMs = partStartMs;
+    // In place, because the cached summary refers to this object.
     member.report = report;
     member.atMs = nowMs;
   }

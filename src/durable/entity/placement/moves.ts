@@ -1,4 +1,8 @@
-/** What a move changes in the holdings of the host that gives the shards. */
+/**
+ * What a move changes in the holdings of the host that gives the shards. Each group must come back to
+ * `endMove`, also without an answer. Neither function touches `claims` or `seat`: `arbitration.ts` and
+ * `voter.ts` follow by themselves, because the host holds a shard until the other one has taken it.
+ */
 
 import type { Holdings } from './holdings.ts';
 import type { Group } from './host-events.ts';

@@ -63,7 +63,7 @@ export class OtherHosts {
     return [...this.watched.values()];
   }
 
-  /** Returns whether a row is gone. */
+  /** Returns whether a row is gone. `rows` has the oldest first, which breaks a tie in `outnumber`. */
   update(rows: readonly HostRow[], ownRun: string, nowMs: number): boolean {
     const before = this.watched;
     const ownAt = rows.findIndex(({ run }) => run === ownRun);

@@ -8,6 +8,7 @@ import type { EntityReport, TableData } from './reports.ts';
 type IsMember = (name: string) => boolean;
 
 export class Owners {
+  /** The owner of each shard. Change it only through `own`, which keeps the counts. */
   readonly list: (string | undefined)[];
   /** The new owners of moving shards. They may report a shard before its old owner reports the move. */
   readonly moving = new Map<number, string>();
@@ -134,6 +135,7 @@ export class Owners {
     return claimed;
   }
 
+  /** Only for the coordinator's next table, because this resets `hasChanged`. */
   encode(): TableData['entities'][string] {
     this.hasChanged = false;
     const hosts = [...this.counts.keys()].filter((owner) => owner !== undefined).sort();

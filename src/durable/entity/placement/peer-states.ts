@@ -13,7 +13,7 @@
  */
 import { type Beat, LOST_MS, SILENT_MS } from './failure-detector.ts';
 
-/** The states that a message declares. A heartbeat declares `host`. */
+/** The states that a message declares. The last release would refuse a new one. A heartbeat means `host`. */
 export const DECLARED = ['no host', 'caller', 'starting', 'leaving'] as const;
 export type PeerState = (typeof DECLARED)[number] | 'host';
 

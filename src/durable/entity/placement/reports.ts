@@ -2,7 +2,8 @@
  * What a host reports to the coordinator each second, and what the coordinator answers. Each message is a
  * shape, against which `../host/protocol.ts` checks what arrives. Its type follows from that shape.
  *
- * Two successive releases work in one cluster, so make each new field `optional`.
+ * Two successive releases work in one cluster, so make each new field `optional`. The earlier release refuses
+ * a whole message with a new value of a `oneOf`.
  */
 import {
   boolean,

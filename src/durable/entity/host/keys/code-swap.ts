@@ -54,6 +54,7 @@ export class CodeSwap {
     keyProcess.leave('moved');
   }
 
+  /** Called for each process that leaves, and before the next one starts, which gets `stateOf`. */
   left(keyProcess: KeyProcess, state: Envelope | undefined): void {
     if (this.#old.delete(keyProcess) && keyProcess.order === 'moved') this.#keep(keyProcess, state);
   }

@@ -33,7 +33,7 @@ export class IdleStops {
   readonly #entity: Entity;
   readonly #system: ProcessSystem;
   readonly #clock: Clock;
-  /** The stops of the last walk that are still to make. */
+  /** The stops of the last walk that are still to make. Both the pacer and `started` advance it. */
   #walk: Generator<void, void, boolean | undefined> | undefined;
   #nextWalkMs = Number.NEGATIVE_INFINITY;
 
@@ -44,7 +44,6 @@ export class IdleStops {
     this.#clock = system.clock;
   }
 
-  /** Called once a second. */
   tick(nowMs: number): void {
     const { idleTimeout = Number.POSITIVE_INFINITY } = this.#entity.definition.options;
     if (idleTimeout === Number.POSITIVE_INFINITY || this.#walk !== undefined) return;
@@ -57,7 +56,7 @@ export class IdleStops {
     this.#entity.pacer.walk('stops', 'message', this.#walk);
   }
 
-  /** Called when a process has started. */
+  /** Called exactly once for each process, because the budget counts it until `KeyProcess.ended`. */
   started(): void {
     for (let stops = 0; stops < STOPS_PER_START; stops += 1) this.#walk?.next(true);
     this.budget.started(this.#clock.nowMs());
@@ -83,6 +82,7 @@ export class IdleStops {
     this.#walk = undefined;
   }
 
+  /** The budget calls this in the middle of another key's work, so it must only give an order. */
   evict(one: KeyProcess): void {
     if (!this.#mayEvict(one)) return;
     const { name } = one.definition;

@@ -115,6 +115,7 @@ export class KeyBudget {
     return full === undefined || (nowMs >= full.untilMs && this.#keys < full.maxKeys);
   }
 
+  /** `started` and `ended` each come once for each process, also for one without a weight. */
   started(nowMs: number): void {
     this.#keys += 1;
     if (++this.#starts >= STARTS_PER_READING) this.tick(nowMs);
@@ -147,6 +148,7 @@ export class KeyBudget {
     this.#ringBytes -= key.weight;
   }
 
+  /** Like `tick`, `started` and `admits`, it may evict other keys at once, also those of other nodes. */
   weigh(key: Resident, bytes: number): void {
     const change = Math.floor(Math.min(bytes, MAX_WEIGHT * this.#mostBytes)) - key.weight;
     key.weight += change;

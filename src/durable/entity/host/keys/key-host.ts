@@ -50,7 +50,7 @@ export interface HostedKey extends WaitingKey, Resident {
   readonly machine: KeyMachine;
   /** The states of earlier processes, from the action `open` until the process has used them. */
   states: readonly Envelope[] | undefined;
-  /** `replying`: the process has an order, and first gives its deferred replies. */
+  /** Set by `leaving.ts`. `replying`: the process has an order, and first gives its deferred replies. */
   ending: 'replying' | 'leaving' | undefined;
   /** Why the process waits for the storage: it has moved here, or has the order `idle`. */
   cause: 'moved in' | IdleStop | undefined;

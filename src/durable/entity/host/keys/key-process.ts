@@ -207,7 +207,7 @@ export class KeyProcess implements Behaviour, HostedKey {
     return extras.deferredReplies > 0 && !this.state.holdsAnswers;
   }
 
-  /** Called after a wait for a lease, a state or the storage, which the waiting calls have shared. */
+  /** Called after a wait for a lease, a state or the storage, so that the wait does not count as overload. */
   resumes(): void {
     this.resumedMs = this.clock.nowMs();
   }
@@ -463,6 +463,7 @@ export class KeyProcess implements Behaviour, HostedKey {
     this.host.longHandlers.delete(this);
     this.host.starts.ended(process);
     this.host.idleStops.budget.ended(this);
+    // After `host.left`, the machine has let this process go. Any other end is a crash.
     if (this.machine.process !== process) return;
     warnOfLostAlarms(this);
     let rest = state.crashed(process.exit!.reason) || this.#isAbandoned ? takeMessages(this) : [];
@@ -476,7 +477,7 @@ export class KeyProcess implements Behaviour, HostedKey {
     this.end('moved');
   }
 
-  /** The host calls this when the next process of the key can start. */
+  /** Called when the next process can start. Other nodes know the reason too (`isLeaveReason`). */
   end(why: Leave): void {
     this.system.end(this.process, tuple(SHUTDOWN, why), undefined);
   }

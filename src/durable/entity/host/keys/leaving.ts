@@ -22,7 +22,7 @@ const REPLY_MS = 2_000;
 const LAST_REPLY_MS = 1_000;
 const REPLY_CHECK_MS = 10;
 
-/** Whether a process has ended with this reason because its host has ordered it. */
+/** Whether the host has ordered an end. Then `../routing/resends.ts` repeats calls with idempotency keys. */
 export const isLeaveReason = (reason: unknown): boolean =>
   reason instanceof Tuple && reason.at(0) === SHUTDOWN && LEAVES.includes(reason.at(1) as Leave);
 
@@ -111,6 +111,7 @@ export async function leaveNow(key: HostedKey, why: Leave): Promise<void> {
   );
   if (!process.alive) return;
   key.state.stopTimers();
+  // Nothing may wait from here on, or a new message would stay in the mailbox of the ending process.
   key.host.left(key, key.order ?? why, envelope, takeMessages(key));
 }
 

@@ -25,7 +25,7 @@ function overdueMs(key: WatchedKey): number {
   return Math.max(sinceMs, call?.deadline?.deadlineMs ?? sinceMs + PATIENCE_MS);
 }
 
-/** The keys whose handler has returned a promise, until a tick finds them idle or logs them. */
+/** `KeyProcess` adds itself for each handler that returns a promise. A tick drops it when idle or logged. */
 export class LongHandlers extends Set<WatchedKey> {
   tick(nowMs: number): void {
     for (const key of this) {

@@ -19,6 +19,7 @@ export async function openKey(key: HostedKey): Promise<void> {
     notLoaded(key, error),
   );
   if (exists === undefined) return;
+  // This must come before the setup, which may call a key that waits in the start queue.
   key.host.starts.opened(key.definition.name, key);
   if (key.host.leases !== undefined) key.step({ type: 'read' });
   if (exists) await key.state.begin();

@@ -31,6 +31,7 @@ export const whyNoLease = ({ leases, whyBarred }: PauseSources): string =>
     ? 'it waits until the coordinator confirms that its node still owns it'
     : `it has not started, because ${whyBarred ?? leases!.status.whyUnclaimed}`;
 
+/** Any text hides the handler's own work from errors and tools, and silences `long-handlers.ts`. */
 export function whyPaused({ process, clock }: Life, phase: Phase, sources: PauseSources): string | undefined {
   const { leases, meter, place } = sources;
   if (leases?.hasLease === false) return `its node runs no handler, because ${leases.problem}`;

@@ -43,7 +43,7 @@ export class SelfStarts {
     };
   }
 
-  /** Does nothing for an entity with keys. */
+  /** Each tick calls this, so a restart needs no timer. It does nothing for an entity with keys. */
   startSingleton(): void {
     const { definition, holdings, system } = this.#entity;
     if (!definition.isSingleton || !holdings.owned.has(0) || this.#entity.processOf('') !== undefined) return;

@@ -22,6 +22,7 @@ export class SlotsByTask extends Map<string, Slots> {
   readonly backlog: Backlog;
   readonly #entity: Entity;
 
+  /** The entity has none of its other parts yet, so only the callbacks may read it. */
   constructor(entity: Entity) {
     super();
     this.#entity = entity;

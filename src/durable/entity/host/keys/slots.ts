@@ -31,8 +31,9 @@ interface SlotLinks {
 }
 
 export class Slots implements TaskSlots {
+  /** Each setup sets it (`../../tasks/task-api.ts`). With new code, it can fall below the taken slots. */
   limit = Number.POSITIVE_INFINITY;
-  /** How many slots have been taken so far. */
+  /** How many slots have been taken so far. `../../outbox/inbox-backlog.ts` measures progress by it. */
   served = 0;
   readonly #links: SlotLinks;
   readonly #taken = new Set<Slot>();
@@ -149,7 +150,7 @@ export class Slots implements TaskSlots {
     return this.#offers.size + this.#overstaying.size > 0 ? 0 : Number.POSITIVE_INFINITY;
   }
 
-  /** Called once a second. */
+  /** Called once a second. New work here must also show in `idleMs`. */
   tick(nowMs: number): void {
     this.#mark(nowMs);
     // Such a key has failed to start, or no longer exists. If it is still due, its alarm starts it again.

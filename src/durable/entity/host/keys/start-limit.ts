@@ -18,7 +18,7 @@ export interface Running {
   readonly isLight: boolean;
 }
 
-/** Enough to fill a pool of connections or a transaction. */
+/** Enough to fill a pool or a transaction. It is also the whole limit while the scheduler is behind. */
 export const LEAST = 64;
 /** How long a part may wait behind others. The writes of running keys wait as long. */
 const QUEUE_MS = 200;

@@ -22,7 +22,7 @@ export class Departure {
   readonly #router: Router;
   readonly #scan: Scan;
   readonly #system: ProcessSystem;
-  /** Set while a drain waits for the moves. */
+  /** Set while a drain waits for the moves. It stays set after the limit, which tells `finish` of a loss. */
   #left: (() => void) | undefined;
   #isDrained = false;
 
@@ -112,7 +112,7 @@ export class Departure {
     this.#reportAwaited(silent, 'which is frozen or out of reach. Check that node');
   }
 
-  /** Called whenever the last key may have gone. */
+  /** Call it whenever the last key may have gone, or a drain waits until the coordinator's next reply. */
   checkLeft(): void {
     if (this.#left === undefined) return;
     // Keys that stay for lack of another host wait for their steps too. One may start and take them.

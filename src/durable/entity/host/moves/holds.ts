@@ -43,7 +43,7 @@ export class Holds {
     );
   }
 
-  /** Returns the shards that stay in spite of their orders. */
+  /** Returns the shards that must stay, also unordered ones. A move calls it twice, and it begins pauses. */
   refuse(ordered: ReadonlySet<number>, nowMs: number): ReadonlySet<number> {
     const entity = this.#entity;
     const refused = this.#refused;

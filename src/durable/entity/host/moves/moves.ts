@@ -103,11 +103,12 @@ export class Moves {
     }
   }
 
+  /** While this is true, a simulation skips no tick. */
   get isMoving(): boolean {
     return this.#current.size > 0;
   }
 
-  /** The latest moves, the oldest first. */
+  /** The latest moves, the oldest first. They are sent to the tools, so they must be plain data. */
   recent(): readonly EntityMove[] {
     return [...this.#ended, ...this.#current.values()].slice(-KEPT_MOVES).map(finished);
   }

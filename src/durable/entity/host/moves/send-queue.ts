@@ -8,11 +8,12 @@ export class SendQueue {
     this.#drained = drained;
   }
 
+  /** A drain waits for this (`departure.ts`). */
   get isEmpty(): boolean {
     return this.#waiting.size === 0;
   }
 
-  /** @param send - returns false if the next message should wait */
+  /** `send` runs once, perhaps at once, and returns false if the next must wait. A throw blocks the queue. */
   add(node: string, send: () => boolean): void {
     const waiting = this.#waiting.get(node);
     if (waiting !== undefined) waiting.push(send);

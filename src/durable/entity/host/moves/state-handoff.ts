@@ -57,6 +57,7 @@ export class StateHandoff {
 
   // ---- The old host ----
 
+  /** Each state must end with the event `sent` (`#confirm`), because its key and a drain wait for that. */
   send(to: string, key: string, states: readonly Envelope[]): void {
     const { name, options } = this.#entity.definition;
     const { logger } = this.#links.system;
@@ -149,7 +150,7 @@ export class StateHandoff {
       );
   }
 
-  /** Called once a second. */
+  /** Called once a second, with the time of the clock `upkeep`. Must not reject. */
   async askForLate(nowMs: number): Promise<void> {
     if (this.#isAsking) return;
     this.#isAsking = true;

@@ -42,6 +42,7 @@ export interface StepLinks {
 }
 
 export class HostedSteps implements StepHost {
+  /** `../../tasks/steps/attempts.ts` fills it. `../old-work.ts` relies on the oldest step being the first. */
   readonly running = new Set<RunningStep>();
   readonly #holdings: Holdings;
   readonly #links: StepLinks;

@@ -25,10 +25,10 @@ export class Transfers {
     this.#scan = scan;
   }
 
-  /** Calls to the shards' keys wait until the other hosts have answered. Returns false if all shards stay. */
+  /** Returns false if all shards stay. Must not reject, because the machine awaits `moves over`. */
   async give(all: readonly Give[]): Promise<boolean> {
     const unheld = this.#withoutHeld(all);
-    // A step may have begun during the wait.
+    // A step may have begun during the wait. Nothing may wait between this check and the event `move`.
     const orders = this.#withoutHeld(await this.#withoutLoss(unheld));
     const actions = this.#core.decide((driver, around) => driver.step({ type: 'move', orders }, around));
     this.#core.perform(actions);
@@ -100,6 +100,7 @@ export class Transfers {
       }
   }
 
+  /** The same transfer may come twice (`#offer`). The sender's keys wait, so answer at once. */
   take(transfer: Transfer): Taken {
     const { entity, from } = transfer;
     const { system, hosted, routes, moves, storageCheck } = this.#core;

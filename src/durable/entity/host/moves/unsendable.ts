@@ -10,7 +10,7 @@ import type { KeyProcess } from '../keys/key-process.ts';
 const MAX_NAMED = 20;
 const MAX_CHECKS = 100;
 
-/** Returns a text such as `room/1, room/2 and 5 more`. */
+/** Returns a text such as `room/1, room/2 and 5 more`, for all log lines of this folder. */
 export function listed(names: readonly string[]): string {
   const more = names.length > MAX_NAMED ? ` and ${names.length - MAX_NAMED} more` : '';
   return names.slice(0, MAX_NAMED).join(', ') + more;
@@ -51,7 +51,7 @@ export class Unsendable {
   }
 
   /**
-   * Returns those of the keys that must not move, and names them in the log.
+   * Returns those of the keys that must not move, and names them in the log. Must not reject.
    * @param isStored - whether the entity has a storage. It may be able to save what cannot be sent
    */
   async among(keys: readonly string[], isStored: boolean): Promise<string[]> {

@@ -2,10 +2,11 @@
  * The door of one entity for other nodes. On each host, this process has the name of the entity. Other nodes
  * call it with `{Key, Request}`, or with `Request` if the entity is a singleton. Casts and plain messages
  * have the same form. It gives each message to the router, and returns the answer to the caller. It never
- * waits.
+ * waits, so the router gets the messages in the order of their arrival.
  *
  * `Request` may be wrapped twice: in the options of Elixir (`elixir-options.ts`), and inside these in an
- * idempotency key (`Once`).
+ * idempotency key (`Once`). `src/elixir/lib/beamish/entity/call.ex` builds these forms, and reads the reasons
+ * of refusals.
  */
 import { argsOf } from '../../../../core/actor/behaviour.ts';
 import {

@@ -40,7 +40,7 @@ export class Deadlocks {
     this.#waiting = this.#findCalls();
   }
 
-  /** Whether an entity waits for the answer of a call. */
+  /** While this is true, a simulation skips no tick. */
   get isAnyWaiting(): boolean {
     return this.#findCalls().size > 0;
   }
@@ -83,6 +83,7 @@ export class Deadlocks {
     this.follow(path, to);
   }
 
+  /** Other nodes call this and `found` (`../service.ts`), so the keys may have left or ceased to wait. */
   follow(path: readonly string[], to: string): void {
     const circle = [...path, to];
     for (const next of this.#targetsOf(to)) {

@@ -1,6 +1,7 @@
 /**
  * The options `context` and `errors` of `Beamish.Entity` in Elixir. A request with either of them arrives as
- * `{'$beamish:options', Context, Errors, Request}`.
+ * `{'$beamish:options', Context, Errors, Request}`. `src/elixir/lib/beamish/entity/call.ex` builds it, and
+ * `call-forwarder.ts` relies on `Request` being last.
  */
 import { checkPlain } from '../../../../core/checks.ts';
 import { type CallContext, contextOf } from '../../../../core/platform/call-context.ts';

@@ -21,7 +21,7 @@ export class Followers {
     this.#needsRoutes = needsRoutes;
   }
 
-  /** Calls `replaced` until the returned function is called. */
+  /** Calls `replaced`, perhaps often, until the result is called. Each reader needs its own `replaced`. */
   add(to: EntityAddress, node: string, replaced: () => void): () => void {
     const followers = this.#byNode.get(node) ?? new Map<() => void, EntityAddress>();
     this.#byNode.set(node, followers.set(replaced, to));

@@ -13,14 +13,14 @@ export interface Held {
   readonly send: () => void;
 }
 
-/** A burst makes a queue for each of its keys, so they share this until they need a set. */
+/** A burst makes many queues, so they share this empty set. Add only through `awaits` and `wasRefusedBy`. */
 const NONE = new Set<never>();
 const withOne = <T>(set: Set<T>, one: T): Set<T> => (set === NONE ? new Set<T>() : set).add(one);
 
 /** If no call is in flight and no start is awaited, the messages wait because the owner is not known. */
 export class KeyQueue {
   readonly to: EntityAddress;
-  /** In the order in which they were sent. */
+  /** In the order in which they were sent. The start queue removes the calls that it refuses, in place. */
   waiting: Held[] = [];
   /** Earlier calls that the previous owner has not answered yet. */
   inFlight: Set<PendingCall> = NONE;

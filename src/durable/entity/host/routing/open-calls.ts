@@ -21,6 +21,7 @@ export class OpenCalls {
     this.#system = system;
   }
 
+  /** The router must call this for each call that it transmits, or a later call could overtake that one. */
   sent(call: PendingCall): void {
     if (this.#byShard === undefined || call.routed === undefined) return;
     const name = nameOfShard(call.routed);

@@ -119,6 +119,7 @@ export class Resends {
       this.#system.telemetry.count(`entity.resent.${call.routed!.entity}`);
       this.#router.dispatch(call, call.routed!);
     }
+    // Only now, because `settled` may flush a queue, and all of these calls must be in it by then.
     for (const call of calls) this.#router.settled(call);
   }
 

@@ -98,6 +98,7 @@ export class Router implements AddressRouter {
     return this.#core.hosted.get(entity)?.processOf(key);
   }
 
+  /** A process returned here gets the message without `dispatch`, so each reason to wait belongs here too. */
   receiver(to: EntityAddress): Process | undefined {
     const hosted = this.#core.hosted.get(to.entity);
     return this.isHolding(to) || hosted?.backlog.isOn ? undefined : hosted?.receiver(to.key);

@@ -1,6 +1,7 @@
 /**
  * The table of owners, as this node knows it. The coordinator sends it whole, and moves and refusals mend it
- * in between. If an entry is out of date, the former owner passes messages on, and refuses calls.
+ * in between. If an entry is out of date, the former owner passes messages on, and refuses calls. A change
+ * here sends no waiting message: that takes `Router.ownersChanged` or `retry`.
  */
 import { shardOf } from '../../../storage/contract/shards.ts';
 import type { TableData } from '../../placement/reports.ts';
@@ -13,7 +14,7 @@ type OfEntity = { readonly hosts: string[]; readonly owners: number[] };
 
 export class Routes {
   #entities = new Map<string, OfEntity>();
-  /** Empty if this node needs the whole table. */
+  /** Empty if this node needs the whole table. `Router.awaitsOwners` and `lacksHost` test for that too. */
   version = '';
   #isDoubted = false;
   #doubtedMs = Number.NEGATIVE_INFINITY;

@@ -1,4 +1,4 @@
-/** Says why the router holds a call, for the error of a caller whose time is up. It decides nothing. */
+/** Says why the router holds a call, for the error of a caller whose time is up, and for the tools. */
 import type { EntityAddress } from '../../../../core/process/index.ts';
 import { noHost } from '../../operations/entity-view.ts';
 import type { HostCore } from '../core.ts';
@@ -25,6 +25,7 @@ export function whyWaiting(core: HostCore, to: EntityAddress, queue: KeyQueue | 
     : 'no connected node may run the process of this key now; node.locate() says why';
 }
 
+/** This also decides: if it is true, a send from SQL fails its attempt at once (`inbox-attempts.ts`). */
 export function lacksHost({ routes, hosted, machine, upkeep }: HostCore, entity: string): boolean {
   const hasHosts = (): boolean => machine.detector.view(upkeep.nowMs(), machine.isHost) !== undefined;
   return !(hosted.has(entity) || routes.knows(entity) || (routes.version === '' && hasHosts()));

@@ -30,7 +30,7 @@ export class Siblings {
     this.#wantsShare = core.options.hasDiscovery || core.options.weight !== undefined;
   }
 
-  /** Lists this node as a host of these entities. */
+  /** Lists this node as their host, and bars them at once if needed. Call it before the host reports them. */
   add(entities: Iterable<HostedEntity>): void {
     if (this.#core.options.isSimulated) return;
     // Each entity may have its own call of `local()` for the same folder.

@@ -63,7 +63,7 @@ export interface Proof {
   readonly answers: Map<string, boolean>;
   /** The entity that is being compared with this node's own storage, and since when. */
   compared: { readonly entity: string; readonly sinceMs: number } | undefined;
-  /** The last failure, or for a refusal the two places. */
+  /** The last failure, or for a refusal the two places. In an open proof, it may suspend the storage. */
   obstacle: string | undefined;
   /** Undefined without a connection. */
   beat: WholeBeat | undefined;
@@ -354,7 +354,7 @@ export class StorageCheck {
     return (await answer) as boolean;
   }
 
-  /** Answers the request `mark`, which concerns the storage of `host`: this node, or one that it counts. */
+  /** Answers `mark`, also from Elixir, for the storage of `host`: this node, or one that it counts. */
   async mark(operation: MarkOperation, entity: string, id: string, host: string): Promise<boolean> {
     const { system, hosted, marks } = this.#core;
     if (host === system.node && hosted.get(entity)?.hasPlace) return await marks.run(operation, entity, id);

@@ -70,6 +70,7 @@ export class StorageHold {
     return this.#suspended.has(entity);
   }
 
+  /** The router asks this for each message to another node, so keep it cheap. */
   waits(entity: string): boolean {
     return this.#waiting.size > 0 && this.#waiting.has(entity);
   }
@@ -168,7 +169,7 @@ export class StorageHold {
     return this.#core.storageCheck.hosts('refused').filter((proof) => keptBy(proof).some(this.#hasAtStake));
   }
 
-  /** Called once a second. */
+  /** Called once a second, with the time of the clock `upkeep`. */
   tick(nowMs: number): void {
     this.judge();
     for (const suspension of new Set(this.#suspended.values())) this.#probe(suspension);

@@ -77,6 +77,7 @@ export class StorageJoin {
       const id = storageIdOf(definition.options.storage);
       if (id !== undefined) this.#storageIds.set(name, id);
     }
+    // The entry and the first look must not wait, because the host may take shards right after this.
     this.#entry = new OwnEntry(disk, {
       node: system.node,
       creation: system.creation,

@@ -2,7 +2,8 @@
  * Writes and reads the marks with which hosts prove that they share a storage (`storage-check.ts`). Each mark
  * has its own key, because `open` fences off all other users of a key, and many hosts may prove at once.
  *
- * A mark needs no lease, since a host may get its lease only after others have counted it.
+ * A mark needs no lease, since a host may get its lease only after others have counted it. So use the
+ * storage of the definition here, and never `HostedEntity.storage`, which waits for the lease.
  */
 
 import { messageOf } from '../../../../core/errors.ts';
@@ -32,7 +33,7 @@ const ABANDONED_MS = 3 * MARK_MS;
 const CLOSE_MS = 1_000;
 
 export class StorageMarks {
-  /** The entities whose storages have not answered since the time, with the last error. */
+  /** The entities whose storages have not answered since the time. `storage-hold.ts` suspends them by it. */
   readonly unanswered = new Map<string, { readonly sinceMs: number; error: string | undefined }>();
   readonly #core: MarkCore;
   /** The marks that this host has written and not removed, by their ids. */

@@ -1,4 +1,8 @@
-/** What hosts tell each other in their heartbeats for `storage-check.ts`. */
+/**
+ * What hosts tell each other in their heartbeats for `storage-check.ts`. Make each new field `optional`, for
+ * the last release. Add nothing that changes often: each change costs whole heartbeats
+ * (`../delta-encoding.ts`).
+ */
 import {
   boolean,
   fields,

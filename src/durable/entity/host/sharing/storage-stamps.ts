@@ -46,6 +46,7 @@ export class StorageStamps {
   constructor(core: Core) {
     const { node, creation, clock } = core.system;
     this.#core = core;
+    // A stamp is stored as one line: its number, a space, and this text (`reserved-keys/stamps.ts`).
     this.#writer = `${node} ${creation} ${Math.floor(clock.wallMs())}`;
   }
 

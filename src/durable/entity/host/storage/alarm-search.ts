@@ -19,7 +19,7 @@ export interface Searcher {
   readonly owned: ReadonlySet<number>;
   /** Called before each search. */
   begins?(shards: ReadonlySet<number>): void;
-  /** `key` is empty for a singleton. It may belong to a shard of another host. */
+  /** `key` is empty for a singleton. It may be running, be found again, or belong to another host. */
   found(key: string): void;
   /** Resolves when the keys that were found have started. */
   started?(): Promise<void>;
@@ -58,6 +58,7 @@ export class AlarmSearch {
     this.#nextMs = Math.min(this.#nextMs, this.#system.clock.nowMs() + ASK_AGAIN_MS);
   }
 
+  /** Call `add` first. The storage of the first entity answers for all of them. */
   search(shards: Iterable<number>): void {
     for (const shard of shards) this.#wanted.add(shard);
     if (this.#isSearching || this.#wanted.size === 0) return;

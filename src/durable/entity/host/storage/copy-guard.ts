@@ -17,12 +17,13 @@ import { limited } from '../../../storage/contract/time-limit.ts';
 import type { Storage } from '../../../storage/index.ts';
 import { Claim } from '../../operations/states/claim.ts';
 
-/** A node also starts while its storage is down. */
+/** A node also starts while its storage is down. `field-check.ts` waits as long, for starts and listings. */
 export const START_MS = 2_000;
 
 export class CopyGuard {
   readonly #storage: Storage;
   readonly #clock: Clock;
+  /** The entities whose keys open without another look. */
   readonly #unmarked = new Set<string>();
   #looking: Promise<readonly string[]> | undefined;
 
@@ -56,12 +57,14 @@ export class CopyGuard {
       return entities.find((name) => marked?.includes(name));
     };
     if ((await find()) === undefined) {
-      // A copy may hold the shards of an arbiter before its mark is there. Only `checkStart` guards a custom
-      // backend, whose `keys` need not work for loads to work.
+      // A custom backend (not `unwrappedOf`) gets no second look, because its `keys` need not work for loads
+      // to work. A built-in one gets it if this look had no answer (`marked` is undefined), or if it is an
+      // arbiter, whose shards a copy may hold before its mark is there.
       if (unwrappedOf(this.#storage) === undefined || (marked !== undefined && arbiter === undefined))
         for (const entity of entities) this.#unmarked.add(entity);
       return;
     }
+    // The copy goes on: in this program, or in another one that renews its lease at the arbiter.
     if (copyTargets.has(keeperOfMarks(this.#storage))) return;
     if (arbiter !== undefined && (await new Claim(arbiter, this.#clock, run).findsRival())) return;
     // The copy may have ended meanwhile.

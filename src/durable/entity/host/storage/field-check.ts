@@ -164,6 +164,7 @@ export class FieldCheck {
 
   async #decide(definition: Definition, given: Given): Promise<Verdict> {
     const { clock, random } = this.#links.system;
+    // Not `HostedEntity.storage`, whose `open` waits for this check.
     const storage = definition.options.storage!;
     // A copy brings keys, and their record.
     await this.#links.storages.checkCopied(storage, definition.name);

@@ -1,4 +1,4 @@
-/** Says why a host with an arbiter runs no keys, for logs, readiness and errors. It decides nothing. */
+/** Says why a host with an arbiter runs no keys, for logs, readiness and errors. It changes no machine. */
 import type { Clock } from '../../../../core/platform/clock.ts';
 import type { ProcessSystem } from '../../../../core/process/index.ts';
 import { ABSENT_MS, type Renewed } from '../../../storage/contract/arbiter.ts';
@@ -49,7 +49,7 @@ export class LeaseStatus {
     this.#lease = lease;
   }
 
-  /** Why this host gets no keys now. */
+  /** Why this host gets no keys now. Any text makes the node unready. Without a lease, there must be one. */
   get problem(): string | undefined {
     const { machine, hasLease } = this.#lease;
     const { foreignHost, seen } = machine.admission;

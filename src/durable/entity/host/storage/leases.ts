@@ -67,13 +67,13 @@ export class Leases {
     this.#step({ type: 'timer' });
   }
 
+  /** The machine gives all its entities the same lease, so the first one speaks for all. */
   get hasLease(): boolean {
     const clock = this.#clock;
     const { leaseMs, leaseWallMs } = this.machine.entities.values().next().value!;
     return !this.#isClosed && clock.nowMs() < leaseMs && clock.wallMs() < leaseWallMs;
   }
 
-  /** Why this host gets no keys now. */
   get problem(): string | undefined {
     return this.status.problem;
   }
@@ -94,6 +94,7 @@ export class Leases {
     this.#system.scheduler.background.yieldTo(this.#renewing);
   }
 
+  /** Must give the machine exactly one answer, also after a failure, or it never renews again. */
   async #renew(renewal: Renewal): Promise<void> {
     const sentMs = this.#clock.nowMs();
     const answer = await this.#session!.renew(renewal).catch((error: unknown) => {

@@ -38,7 +38,7 @@ export class StorageHealth {
     return this.#first ?? this.check();
   }
 
-  /** Called once a second. Never rejects. */
+  /** Call it once a second and no more, because it counts its calls as seconds. Never rejects. */
   check(): Promise<void> {
     const check = this.#check();
     this.#first ??= check;

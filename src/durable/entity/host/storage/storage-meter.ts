@@ -6,7 +6,7 @@ import { messageOf } from '../../../../core/errors.ts';
 import type { ProcessSystem } from '../../../../core/process/index.ts';
 import type { Method, RunningCalls } from '../../../storage/contract/time-limit.ts';
 
-/** `read`: of rows, idempotency keys, alarms or keys. `lease`: a renewal at an arbiter. */
+/** Labels of metrics. `read`: of rows, idempotency keys, alarms or keys. `lease`: a renewal at an arbiter. */
 export const OPERATIONS = ['open', 'save', 'remove', 'read', 'lease'] as const;
 export type Operation = (typeof OPERATIONS)[number];
 
@@ -34,6 +34,7 @@ export class StorageMeter {
     this.ended(operation, durationMs, true);
   }
 
+  /** Runs at the end of each call, and must not throw. The metrics read the counter by its name. */
   ended(operation: Operation, durationMs: number, hasFailed: boolean): void {
     this.measure?.(operation, durationMs);
     if (hasFailed) this.#system.telemetry.count(`storage.failed.${operation}`);

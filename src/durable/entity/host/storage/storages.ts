@@ -71,6 +71,7 @@ export class Storages {
     this.#arbitrate = arbitrate;
   }
 
+  /** A hot reload also calls this, after the start: too late for `checkStart`, or for a new arbiter. */
   attach(given: Storage | undefined, merge: Merge | undefined, ofEntity: EntityWatchers): Attached {
     const { system, copies, peers, budget, options } = this.#host;
     const { arbiter, health, onDisk, onNode, prepare } = abilitiesOf(given);

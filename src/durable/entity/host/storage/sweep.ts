@@ -69,6 +69,7 @@ export class Sweep implements SweepingHost {
 
   // ---- Tokens ----
 
+  /** `watched-storage.ts` calls this and `write` with the storage's own token, which is bound to no run. */
   opened(key: string, opened: Opened): void {
     const { state, token } = opened;
     this.unsaved?.opened(key, opened);

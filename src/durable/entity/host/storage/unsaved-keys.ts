@@ -7,7 +7,8 @@
  * To wait for the processes alone would not do: a handler may be calling another key of its shard.
  *
  * All other keys of the shard wait meanwhile. So if a key cannot get its row, the shard goes without it, and
- * the arbiter refuses that key's first write.
+ * the arbiter refuses that key's first write. `prepareRelease` runs inside a step of `Arbitration`, so it
+ * must not wait or call a machine.
  */
 import type { Clock } from '../../../../core/platform/clock.ts';
 import { entityOf } from '../../../storage/contract/reader.ts';

@@ -102,6 +102,7 @@ export function watchedStorage(
   };
 
   return {
+    // Each method that takes a token needs its own entry below, because `withToken` must unwrap that.
     ...limited(storage, clock, calls),
     open: (...args) => {
       const [key, toAppend] = args;
