@@ -436,6 +436,7 @@ function textOf(read: () => unknown): string {
   }
 }
 
+/** Whether an error or one of its causes has one of these codes. */
 export function hasCode(problem: unknown, ...codes: readonly string[]): boolean {
   if (!(problem instanceof Error)) return false;
   const { code = '' } = problem as NodeJS.ErrnoException;

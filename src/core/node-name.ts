@@ -1,7 +1,10 @@
 /** Node names are sent as atoms, and an atom has at most this length. */
 export const MAX_NODE_NAME_CHARACTERS = 255;
 
-/** Printable text without spaces and `@`. Others could break log lines and requests to the port mapper. */
+/**
+ * Printable text without spaces and `@`. Other characters could break log lines and requests to the port
+ * mapper.
+ */
 const PART = '[^@\\s\\p{C}]+';
 const HOST = new RegExp(`^${PART}$`, 'u');
 const NODE_NAME = new RegExp(`^${PART}@${PART}$`, 'u');
@@ -38,7 +41,10 @@ export function aliveOf(nodeName: string): string {
   return nodeName.slice(0, nodeName.indexOf('@'));
 }
 
-/** Whether the host has a dot or is an IP address. Nodes with long and with short names do not connect. */
+/**
+ * Whether the host has a dot or is an IP address. Nodes with long names do not connect to nodes with short
+ * names.
+ */
 export function isLongName(nodeName: string): boolean {
   return /[.:]/.test(hostOf(nodeName));
 }

@@ -21,7 +21,10 @@ export class Call {
     this.caller = caller;
   }
 
-  /** Aborted when the caller stops waiting. Created on first use, which takes longer than a small call. */
+  /**
+   * Aborted when the caller does not wait any more. Created on first use, because creating it takes longer
+   * than a small call.
+   */
   get signal(): AbortSignal {
     if (this.#controller === undefined) {
       this.#controller = new AbortController();

@@ -79,7 +79,10 @@ async function start([dir, files]: readonly [string, readonly string[]]): Promis
   pipe.send(To.READY, undefined, process.pid);
 }
 
-/** Ignores errors. Such a file fails again when its functions are called, and the caller gets the error. */
+/**
+ * Ignores errors. A file that fails now fails again when one of its functions is called, and the caller gets
+ * the error.
+ */
 async function load(file: string): Promise<void> {
   await modules.load(file).catch(() => undefined);
 }

@@ -20,7 +20,10 @@ const REPORT_MS = 100;
 /** Node.js reads a source map at the first error. A large one would block the program for seconds. */
 const MAX_SOURCE_MAP_BYTES = 16_000_000;
 
-/** Each ES module with functions for Elixir has this statement. Other files may have it in a long text. */
+/**
+ * Each ES module with functions for Elixir contains this statement. In other files, a text of several lines
+ * may contain it.
+ */
 const EXPORT =
   /(?:^|[;})]|\*\/)[^\S\n]*export(?:\s*[{*]|\s+(?:default|async|function|class|const|let|var)\b)/m;
 

@@ -6,6 +6,7 @@
  * The reference says which call a frame belongs to. Elixir chooses it, and gets it back unchanged.
  */
 
+/** Frames from Elixir. */
 export const From = {
   /** `{Dir, Files}`: the first frame. The user's folder of modules, and the files to load before any call. */
   CONFIG: 0,
@@ -28,6 +29,7 @@ export const From = {
   LOAD: 6,
 } as const;
 
+/** Frames to Elixir. */
 export const To = {
   READY: 0,
   /** The result of a call. For a stream, it only marks the end. */

@@ -169,6 +169,7 @@ export class Page {
     this.#leaveIfIdle();
   }
 
+  /** Called when a call has ended. */
   ended(): void {
     this.#leaveIfIdle();
     if (this.#phase === 'closed') this.options.changed();

@@ -190,7 +190,8 @@ export class ActorBehaviour implements Behaviour {
   }
 
   #dispatch(message: unknown): unknown {
-    // The order of these checks matters: `instanceof` is a noticeable part of the cost of a small message.
+    // The order of these checks matters for speed: `instanceof` is a noticeable part of the cost of a small
+    // message.
     if (message instanceof Tuple) {
       const { elements } = message;
       if (elements[0] === GEN_CALL && elements.length === 3) return this.#handleGenCall(message);

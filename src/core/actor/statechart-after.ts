@@ -57,6 +57,7 @@ function aftersOf(state: AnyStateNode): After[] {
   });
 }
 
+/** Returns the field `after` for the saved snapshot of a machine. */
 export function savedAfters(
   { machine, value, status }: AnyMachineSnapshot,
   timerOf: (type: string) => Pick<SavedAfter, 'startMs' | 'hasFired'>,

@@ -65,7 +65,10 @@ export class StatechartProcess {
   #failure: { readonly error: unknown } | undefined;
   #isHandling = false;
   #isDone = false;
-  /** Whether something has changed since the last save. A key's first state counts as changed. */
+  /**
+   * Whether something has changed since the last save. The first state of a key was never saved, so it counts
+   * as changed.
+   */
   #isUnsaved: boolean;
   /** The state of a machine that has failed or was stopped must not replace the last good state. */
   #isStopped = false;

@@ -91,6 +91,7 @@ function rebuilt(
   return values && Object.fromEntries(Object.keys(value).map((key, i) => [key, values[i]]));
 }
 
+/** Whether a value is a reference to an XState actor, or an `actorRef()`. */
 export function isActorRef(value: object): value is { toJSON(): unknown } {
   const ref = value as { sessionId?: unknown; getSnapshot?: unknown; toJSON?: unknown };
   return (

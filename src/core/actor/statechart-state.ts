@@ -120,7 +120,10 @@ export class MachineState {
     return timer;
   }
 
-  /** XState passes its clock only a function. So we note the event when XState schedules it. */
+  /**
+   * XState passes only a function to its clock, and not the event. So we note the event when XState schedules
+   * it.
+   */
   #noteEvents({ scheduler }: AnyActorRef['system']): void {
     const { schedule } = scheduler;
     scheduler.schedule = (source, target, event, delayMs, id) => {

@@ -11,7 +11,10 @@ export interface ChartState {
 }
 
 export interface ChartEvent {
-  /** The type of the event. XState's own are named as configured: `after 1000 ms`, `always`, `onDone`. */
+  /**
+   * The type of the event. Events that XState makes are named as in the configuration: `after 1000 ms`,
+   * `always`, `onDone`.
+   */
   readonly name: string;
   /** Whether another process can send it. */
   readonly canBeSent: boolean;

@@ -30,7 +30,10 @@ export const RESTARTING = atom('restarting');
 const FIRST_PAUSE_MS = 100;
 /** The longest pause of an isolated child, unless the supervisor has `maxBackoff`. */
 const ISOLATED_PAUSE_MS = 10_000;
-/** The message that ends the pause before a restart has this element, and then the number of the pause. */
+/**
+ * The first element of the message that ends the pause before a restart. The second one is the number of the
+ * pause.
+ */
 const RESTART_DUE = atom('$restart_due');
 
 /** The message that a process has lost the global name of a child, or that a late registration has ended. */

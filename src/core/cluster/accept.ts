@@ -31,7 +31,10 @@ export interface IncomingOptions {
   readonly logger: Logger;
   /** Whether this node has created its cookie at its start. @default false */
   readonly cookieIsNew?: boolean;
-  /** Whether this node uses discovery, so that nodes of other clusters try to connect. @default false */
+  /**
+   * Whether this node uses discovery. Then nodes of other clusters on the network find it, and try to
+   * connect. @default false
+   */
   readonly hasDiscovery?: boolean;
 }
 

@@ -56,7 +56,10 @@ const TLS_MAJOR = 3;
 export interface ConnectionOwner {
   /** Called when the handshake has begun. */
   opened(connection: Connection): void;
-  /** The cookie is proven. The owner must call `attach`, `close` or `holdUntil` before it returns. */
+  /**
+   * Called when both sides have proven the cookie. The owner must call `attach`, `close` or `holdUntil`
+   * before it returns.
+   */
   up(connection: Connection): void;
   drained(connection: Connection): void;
   /** Called for each read of `FULL_READ_BYTES` that has taken new memory. */

@@ -36,7 +36,10 @@ interface ConnectionsOwner {
   nodeUp(connection: Connection): void;
   /** Called exactly once for each `nodeUp`. */
   nodeDown(connection: Connection, reason: string): void;
-  /** An attempt to connect has failed. Waiting signals are dropped. `connect` throws `error` too. */
+  /**
+   * Called when an attempt to connect has failed. Signals that waited for the node are dropped. `connect`
+   * throws the same `error`.
+   */
   unreachable(nodeName: string, error: Error): void;
   /**
    * Called when one of two nodes that are not connected has dismissed the other.
@@ -190,7 +193,10 @@ export class Connections {
     this.#step(peer, { type: 'connect' });
   }
 
-  /** Connects to a node that chooses this node's name. The connection is used when `named` has settled. */
+  /**
+   * Connects to a node that chooses a name for this node. The connection is used when the promise of `named`
+   * has settled.
+   */
   async connectNameless(nodeName: string, named: (given: GivenName) => Promise<void>): Promise<void> {
     const { settings } = this.#options;
     const flags = (settings.flags & ~DistFlag.PUBLISHED) | DistFlag.NAME_ME;

@@ -25,7 +25,10 @@ import { GOODBYE, hearGoodbye } from './goodbye.ts';
  */
 const MAX_OPERATION = 255;
 
-/** Another node asks for a process. `mfa` (module, function, arity) has three elements, not checked yet. */
+/**
+ * Another node asks this node to start a process. `mfa` (module, function, arity) has three elements, which
+ * are not checked yet.
+ */
 export interface SpawnRequest {
   readonly request: Ref;
   readonly from: Pid;

@@ -302,7 +302,9 @@ export class Outbound implements SignalSink {
     return this.#writeNow(to.node, (connection) => connection.writeReply(from, ref, value));
   }
 
-  /** Returns false if the frame cannot be written now. The caller sends separate signals, which can wait. */
+  /**
+   * Returns false if the frame cannot be written now. The caller then sends separate signals, which can wait.
+   */
   #writeNow(node: string, write: (connection: Connection) => boolean): boolean {
     const connection = this.#connections.up(node);
     if (connection === undefined || this.#isWriting) return false;

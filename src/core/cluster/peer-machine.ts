@@ -27,7 +27,10 @@
  */
 import { ConnectionError } from '../errors.ts';
 
-/** How long an attempt waits for the peer's connection after its own has failed, or has got `nok`. */
+/**
+ * How long an attempt whose own connection has failed, or was refused with `nok`, waits for the connection of
+ * the peer.
+ */
 const WAIT_FOR_PEER_MS = 1_000;
 /**
  * An incoming connection may already claim to come from the peer. The real peer proves the cookie within a
@@ -303,7 +306,8 @@ export class PeerMachine<C extends PeerConnection> {
     }
     if (attempt?.name === 'in handshake' && attempt.connection !== connection)
       actions.push(close(attempt.connection, 'abandoned'));
-    // The peer has given up the held connections. One that replaces the old one must not replace this.
+    // The peer has given up the held connections. One that says it replaces the old one must not replace
+    // this connection.
     if (connection.outgoing && this.isGreater) actions.push({ type: 'close incoming' });
     this.state = { name: 'flushing', connection };
     return actions;

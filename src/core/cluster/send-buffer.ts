@@ -30,7 +30,10 @@ const EARLY_FRAMES = 32;
  */
 const SPACE_BYTES = 64 * 1024;
 const FIRST_BYTES = 64 * 1024;
-/** If a very long frame has grown the writer's buffer beyond this, it goes back to the pool afterwards. */
+/**
+ * If a very long frame has made the writer's buffer larger than this, the buffer goes back to the pool
+ * afterwards.
+ */
 const LONG_BYTES = 1024 * 1024;
 /**
  * How many bytes of fragments (parts of long messages) the stream gets in one turn of the event loop: half a
@@ -46,7 +49,10 @@ const SHARED_BULK_BYTES = 257 * 1024;
 const SHARED_PAUSE_MS = 1;
 /** `SHARED_BULK_BYTES` applies for this time after each such message. */
 const SHARED_FOR_MS = 25;
-/** Above `limits.highWaterBytes`, we check in this interval, because the stream may not report `drain`. */
+/**
+ * While more than `limits.highWaterBytes` are unsent, we check in this interval, because the stream may not
+ * report `drain`.
+ */
 const CHECK_MS = 10;
 
 export class SendBuffer {
@@ -176,8 +182,10 @@ export class SendBuffer {
   }
 
   /**
-   * Called when the stream has sent everything, and every `CHECK_MS` above `limits.highWaterBytes`.
-   * @param hasSpace - the stream has reported `drain`. While it switches, it may still have bytes then
+   * Called when the stream has sent everything, and every `CHECK_MS` while more than `limits.highWaterBytes`
+   * are unsent.
+   * @param hasSpace - true if the stream has reported `drain`. While it switches, it may still have bytes
+   *   then
    */
   drain(hasSpace = false): void {
     this.#prepareWriter();

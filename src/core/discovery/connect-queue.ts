@@ -30,8 +30,9 @@ export const LONGEST_BACKOFF_MS = 60_000;
 /** The longest backoff for a node that is away. It ends before the next poll of a strategy. */
 export const AWAY_BACKOFF_MS = 4_000;
 /**
- * If no attempt has ended for this long, the oldest no longer count against `limits.connectAttempts`.
- * Otherwise unanswered attempts with forged names would block real nodes.
+ * If no attempt has ended for this long, the oldest attempts no longer count against
+ * `limits.connectAttempts`. Otherwise attempts with forged names, which get no answer, would block real
+ * nodes.
  */
 export const SLOW_MS = 500;
 /** A connection that is lost sooner than this counts as one more failure. */
@@ -220,7 +221,8 @@ export class ConnectQueue {
     this.#endedAtMs = nowMs;
     const entry = this.#settle(name, 'up');
     entry.stableAtMs = nowMs + STABLE_MS;
-    // A strategy may have found the name again in this attempt. That must not cause a later reconnect.
+    // A strategy may have found the name again during this attempt. That must not cause a reconnect when this
+    // connection is lost.
     entry.found = 0;
     entry.error = undefined;
   }

@@ -26,7 +26,10 @@ import { SupervisedStrategy } from './supervised-strategy.ts';
 
 interface DiscoveryOptions {
   readonly self: SelfNode;
-  /** Strategies by name. The node's `connect`, `connected` and `disconnect` serve those that have none. */
+  /**
+   * Strategies by name. A strategy without functions of its own uses the node's `connect`, `connected` and
+   * `disconnect`.
+   */
   readonly topologies: Readonly<Record<string, Strategy | Topology>>;
   readonly env: Env;
   readonly telemetry: Telemetry;
@@ -502,7 +505,10 @@ export class Discovery {
   }
 }
 
-/** How many ignored nodes are remembered. Anybody on the network can send datagrams with any name. */
+/**
+ * How many ignored nodes are remembered. The number is limited because anybody on the network can send
+ * datagrams with any name.
+ */
 const MAX_IGNORED = 20;
 /** A node that no strategy has found for so long has probably ended. */
 const GONE_MS = 30_000;

@@ -1,4 +1,7 @@
-/** Sends requests to the port mapper of this or another machine. */
+/**
+ * Sends requests to the port mapper of this or another machine. Each request needs its own connection. The
+ * connection of a registration stays open: the port mapper frees the name when it closes.
+ */
 import { ConnectionError, DecodeError, LimitError, NameTakenError } from '../errors.ts';
 import { foreignPortMapper, silentPortMapper } from '../platform/advice.ts';
 import type { Clock } from '../platform/clock.ts';

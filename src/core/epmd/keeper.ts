@@ -45,7 +45,10 @@ import { type EmbeddedEpmd, isLoopback, isThisMachine, ownAddresses, startEmbedd
  */
 export type EpmdMode = 'auto' | 'external' | 'embedded' | 'off';
 
-/** `owner`: this node runs the port mapper. `guest`: it registers with another. `none`: not registered. */
+/**
+ * `owner`: this node runs the port mapper. `guest`: this node is registered with another port mapper. `none`:
+ * this node is not registered.
+ */
 type EpmdRole = 'none' | 'guest' | 'owner';
 
 /** The pause between attempts is random, so that the nodes of a machine do not all try at the same moment. */

@@ -17,7 +17,10 @@ export const PROTOCOL_TCP = 0;
 /** Distribution protocol versions that this package speaks: 5 (before OTP 23) and 6 (OTP 23 and later). */
 export const HIGHEST_VERSION = 6;
 export const LOWEST_VERSION = 5;
-/** Lowest creation of a node. Before OTP 23, lower ones had another meaning, and may be taken for "any". */
+/**
+ * Lowest creation of a node. Lower numbers had another meaning before OTP 23: a receiver may take them for
+ * "any creation".
+ */
 export const LOWEST_CREATION = 4;
 /** OTP's port mapper cannot look up a name of exactly this length. */
 const MAX_NAME_BYTES = 255;

@@ -59,7 +59,10 @@ export interface EmbeddedEpmd {
   adopt(listener: Listener, followsNodes: boolean): void;
   /** Answers a connection. @param state - what another port mapper knew about it */
   accept(stream: Stream, state?: ConnectionState): void;
-  /** Makes sure that other nodes find the registered nodes while these run. Follows each registration too. */
+  /**
+   * Makes sure that other nodes find the registered nodes as long as these run. Is done after each
+   * registration, too.
+   */
   serveNodes(): void;
   /** All names are then free. Idempotent. */
   close(): Promise<void>;

@@ -183,7 +183,10 @@ export function readErpcReason(ref: Ref, reason: unknown): Outcome {
   return { kind: 'signal', reason };
 }
 
-/** Returns the answer of `rex`: the returned or thrown value, or `{badrpc, {'EXIT', Reason}}`. */
+/**
+ * Returns the answer of the process `rex` (see `rex.ts`): the returned or thrown value, or
+ * `{badrpc, {'EXIT', Reason}}`.
+ */
 export function rexResult(outcome: Outcome): unknown {
   if (outcome.kind === 'return' || outcome.kind === 'throw') return outcome.value;
   return tuple(BADRPC, tuple(EXIT_TERM, exitReason(outcome)));

@@ -174,7 +174,10 @@ function number(value: unknown): number {
   return found;
 }
 
-/** `~e` has no leading zeros in its exponent. `~g` is like `~f` from 0.1 to 10,000, else like `~e`. */
+/**
+ * Formats a float. `~e` has no leading zeros in its exponent. `~g` is like `~f` from 0.1 to 10,000, else like
+ * `~e`.
+ */
 function float(letter: string, value: number, precision: number): string {
   if (precision < 1 || precision > 100)
     throw new FormatError(`expected a precision from 1 to 100, got ${precision}`);
@@ -216,7 +219,10 @@ export function charData(value: unknown): string {
   }
 }
 
-/** Converts improper lists to arrays. In text, the tail of such a list can be a binary. */
+/**
+ * Converts improper lists to arrays. An improper list ends with a value that is no list, and in text this can
+ * be a binary.
+ */
 function proper(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(proper);
   return value instanceof ImproperList ? [...value.elements, value.tail].map(proper) : value;

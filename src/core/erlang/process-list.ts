@@ -1,4 +1,7 @@
-/** The processes of a node, as `beamish ps`, `top` and `tree` show them. They call through `beamish.ts`. */
+/**
+ * The processes of a node, as `beamish ps`, `top` and `tree` show them. These commands call the functions
+ * here through `beamish.ts`.
+ */
 
 import { termOf } from '../actor/sys-debug.ts';
 import { messageOf } from '../errors.ts';
@@ -25,7 +28,10 @@ const SHOWN_MESSAGES = 10;
 /** Longer texts are cut to these numbers of characters. */
 const MESSAGE_CHARACTERS = 1_000;
 const STATE_CHARACTERS = 100_000;
-/** Without `all`, a process of the node itself is listed only if at least this many messages wait for it. */
+/**
+ * Without `all`, a process that the node has started for itself is listed only if at least this many messages
+ * wait for it.
+ */
 const BEHIND_MESSAGES = 10;
 
 const ORDER: Readonly<Record<string, (process: Process) => number>> = {

@@ -61,7 +61,10 @@ interface SystemTreeOptions {
   readonly view: NodeView;
   /** Started after `net_kernel` and `beamish`, in this order. */
   readonly services: readonly Service[];
-  /** Returns a client of the port mapper. The first call's client has already registered the node. */
+  /**
+   * Returns a client of the port mapper. The client that the first call returns has already registered the
+   * node.
+   */
   readonly makeEpmd: () => Driver;
   readonly makeDiscovery: (() => Driver) | undefined;
   readonly linkTo: (nodeName: string) => Link | undefined;

@@ -206,7 +206,10 @@ function putChars(parts: readonly unknown[], write: (text: string) => void): unk
   }
 }
 
-/** Returns the text that a function of `io_lib` makes, which a process may name instead of sending text. */
+/**
+ * A process may send the name and arguments of a function of `io_lib` instead of a text. Returns the text
+ * that this function makes.
+ */
 function applied(module: unknown, fn: unknown, args: unknown): string {
   const name = module === atom('io_lib') && fn instanceof Atom && Array.isArray(args) ? fn.name : '';
   const [first, second] = name === '' ? [] : (args as readonly unknown[]);
@@ -217,7 +220,10 @@ function applied(module: unknown, fn: unknown, args: unknown): string {
   throw new FormatError(`${inspectTerm(module)}:${inspectTerm(fn)} is not supported`);
 }
 
-/** Decodes Latin-1. Bytes that are also valid UTF-8 have arrived as a string, which first becomes bytes. */
+/**
+ * Decodes Latin-1. Bytes that are also valid UTF-8 have arrived as a string, so the string becomes bytes
+ * again first.
+ */
 function latin1(value: unknown): string {
   if (Array.isArray(value)) return value.map(latin1).join('');
   if (typeof value === 'string' || value instanceof Uint8Array)

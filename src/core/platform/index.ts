@@ -226,7 +226,10 @@ export interface NetworkInterface {
   readonly internal: boolean;
 }
 
-/** Reports each unhandled rejection to the process whose code made the promise, with `asyncContext`. */
+/**
+ * Reports each unhandled rejection to the process whose code made the promise. Used if the option
+ * `asyncContext` is on.
+ */
 export interface Rejections {
   /** Starts the reports. They continue until the program ends. Several nodes of a program may call it. */
   listen(): void;

@@ -15,6 +15,7 @@ export class LogRates {
   readonly #pauses = new Map<string, Pause>();
   #nextSweepMs = Number.NEGATIVE_INFINITY;
 
+  /** How many pauses are in memory. */
   get size(): number {
     return this.#pauses.size;
   }

@@ -66,7 +66,8 @@ export function rejection(error: Error): Promise<never> {
     Error.captureStackTrace(error, captured);
     throw error;
   };
-  // The caller's promise waits for this one only after the first `then`, so the second captures the stack.
+  // The caller's promise begins to wait for this one only after the first `then`, so the stack is captured in
+  // the second `then`.
   return Promise.resolve()
     .then(() => {})
     .then(captured);

@@ -56,6 +56,7 @@ export type ToWorker =
       /** The process that writes the output. */
       readonly user: Packed;
       readonly args: Packed;
+      /** See `tickets.ts`. */
       readonly tickets: Uint8Array | undefined;
     }
   /** More numbers for processes. */

@@ -340,7 +340,10 @@ function reasonIn(error: unknown): unknown {
   return (error as { readonly reason?: unknown } | undefined)?.reason ?? error;
 }
 
-/** Makes the actor that the node starts as a stand-in. @param name - of the worker's actor or function */
+/**
+ * Makes the actor that the node starts as a stand-in. @param name - the name of the actor or function that
+ * runs in the worker
+ */
 export function standInFor(worker: StandInWorker, name: string, isJson: boolean): AnyActor {
   return {
     name,

@@ -7,7 +7,10 @@ import type { PoolWorker } from './pool-worker.ts';
 import type { Task } from './task.ts';
 import type { WorkerSet } from './worker-set.ts';
 
-/** A stopped task must end within this time if its worker has others too, or the worker is replaced. */
+/**
+ * If a task is stopped, and its worker has others too, the task must end within this time. Otherwise the
+ * worker is replaced.
+ */
 const ANSWER_MS = 100;
 
 /**

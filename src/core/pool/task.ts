@@ -42,6 +42,7 @@ export class Task implements Answered {
   ticket: number | undefined = undefined;
   /** Whether it is a task of `map()`, to which the limits of the queue do not apply. */
   isMapped = false;
+  /** When the task came into the queue. */
   queuedMs = 0;
   settled = false;
   #resolve!: (value: unknown) => void;
@@ -191,7 +192,10 @@ interface Shared {
   readonly unlisten: () => void;
 }
 
-/** Stops tasks when their signal is aborted. They share one listener, because a signal is slow with many. */
+/**
+ * Stops tasks when their signal is aborted. All tasks of a signal share one listener, because a signal is
+ * slow with many.
+ */
 export class SharedSignals {
   readonly #shared = new Map<AbortSignal, Shared>();
   readonly #gaveUp: (task: Task) => void;

@@ -272,7 +272,10 @@ class WorkerSignals extends Signals {
     this.#parent.ask(process, undefined, 'unlink', to).then(done, done);
   }
 
-  /** An exit signal from outside of the worker. It is ignored if the link was removed meanwhile. */
+  /**
+   * An exit signal from outside of the worker. It is ignored if the link was removed while the signal was on
+   * its way.
+   */
   exitOutside(process: Process, from: Pid, reason: unknown): void {
     for (const link of this.#unlinking) if (link.process === process && link.to === from) return;
     this.receiveExit(process, from, reason, 'link');

@@ -104,7 +104,10 @@ export class Answers {
     return named ?? (this.#system.sink.takesLess?.(caller.node) === true ? caller : undefined);
   }
 
-  /** Calls the listener when the caller of a term no longer waits. Returns false if it has no monitor. */
+  /**
+   * Calls the listener when the caller of a term no longer waits. Returns false if that cannot be known,
+   * because the caller has no monitor.
+   */
   whenGone(caller: Pid, tag: unknown, listener: () => void): boolean {
     const ref = aliasOf(tag) ?? tag;
     if (!(ref instanceof Ref)) return false;

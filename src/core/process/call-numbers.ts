@@ -1,6 +1,7 @@
 /** Sums of calls, by method and by key, in bounded memory. */
 import type { CallTiming } from './call-timing.ts';
 
+/** How many of the busiest and of the slowest keys an answer names. */
 const NAMED_KEYS = 20;
 /** `KeyCounts` keeps so many keys for their calls, and at most as many again that have come since. */
 const KEPT_KEYS = 1_000;

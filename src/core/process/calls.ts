@@ -371,7 +371,10 @@ export class Calls {
     else this.#system.answers.answer(call, value);
   }
 
-  /** Gives the caller its answer: for the handle of a stream a reader, and for that of a run its result. */
+  /**
+   * Gives the caller its answer. For the handle of a stream, that is a reader, and for that of a run, its
+   * result.
+   */
   resolve(call: PendingCall, value: unknown): void {
     if (!isHandle(value)) this.pending.resolve(call, value);
     else if (call.settled) return;

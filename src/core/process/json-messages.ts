@@ -1,6 +1,7 @@
 /**
- * Converts messages from Erlang and Elixir nodes for actors with the option `values: 'json'`. All messages
- * become JSON values, in calls and casts the arguments. Requests of `sys` do not change.
+ * Converts messages from Erlang and Elixir nodes for actors with the option `values: 'json'`. The arguments
+ * of calls and casts become JSON values, and so do all other messages. Only the requests of Erlang's
+ * debugging module `sys` do not change.
  */
 import { atom } from '../term/atom.ts';
 import { fromTerm } from '../term/json.ts';

@@ -13,7 +13,10 @@ export const FIRST_CHECK = 64;
 /** The next warning comes when the mailbox is this many times as long as at the last warning. */
 const GROWTH = 4;
 const LOG_PAUSE_MS = 60_000;
-/** Shortest time between two estimates of a short mailbox's size. It cannot fill the memory in less. */
+/**
+ * Shortest time between two estimates of the size of a short mailbox. In less time, a mailbox cannot fill the
+ * memory.
+ */
 const ESTIMATE_PAUSE_MS = 10;
 /** To estimate the size of a message, we read this many levels, and this many values on each level. */
 const DEPTH = 4;

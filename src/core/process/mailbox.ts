@@ -1,5 +1,8 @@
 const FIRST_CAPACITY = 4;
-/** An empty mailbox with more slots releases them, so that an idle process keeps no memory of a burst. */
+/**
+ * An empty mailbox with more slots than this releases them, so that an idle process does not keep the memory
+ * of a burst.
+ */
 const KEPT_CAPACITY = 256;
 
 /**

@@ -179,7 +179,9 @@ export class Messages {
     else this.post(process, message, from);
   }
 
-  /** On Beamish nodes, only the references of calls are aliases. */
+  /**
+   * An alias is a reference used as an address. On Beamish nodes, only the references of calls are aliases.
+   */
   deliverAlias(alias: Ref, message: unknown): void {
     const { calls, refs, telemetry } = this.#system;
     if (message instanceof Tuple && calls.takeAnswer(message)) return;

@@ -49,6 +49,7 @@ type State =
   | { readonly phase: 'alone' }
   /** `node` has a standby. The child stays while it `needsName`. */
   | { readonly phase: 'awaited'; readonly node: string }
+  /** The name passes to the heir. */
   | { readonly phase: 'moving' }
   /** The heir has the name. The child takes no more calls, and ends when it is idle. */
   | { readonly phase: 'leaving'; lastMs: number };

@@ -3,6 +3,7 @@ import { checkLocalName } from './options.ts';
 import type { Process } from './process.ts';
 import { describePid } from './reasons.ts';
 
+/** The local names of a node. A process may have several. */
 export class Names {
   readonly #names = new Map<string, Process>();
 

@@ -53,8 +53,9 @@ export class PendingCall {
   /** The request, if `method` is undefined. */
   readonly request: unknown;
   /**
-   * The process whose code has made this call, even through `node`. It gets an unhandled rejection of the
-   * call. Without `asyncContext`, it is unknown if `node` is called after an `await`.
+   * The process whose code has made this call, even if that code has called `node` and not `self`. It gets an
+   * unhandled rejection of the call. Without `asyncContext`, it is unknown if the code has called `node`
+   * after an `await`.
    */
   readonly owner: RejectionOwner | undefined;
   /** The number in the call's reference, and so in the answer. 0 while the call has no reference. */
@@ -290,6 +291,7 @@ export interface TaskEvent {
 interface LateTexts {
   /** Called once or more, shortly before the time of the call is up. */
   ask(call: PendingCall): void;
+  /** Returns the text of the error. */
   describe(call: PendingCall): string;
 }
 

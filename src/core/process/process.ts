@@ -101,7 +101,10 @@ export interface OpenStream {
 
 export const STARTING = 0;
 export const READY = 1;
-/** A handler runs, or its promise is pending. A function's process is in this state until it ends. */
+/**
+ * A handler runs, or its promise is pending. A process that runs a function is in this state until the
+ * function ends.
+ */
 export const BUSY = 2;
 /** `terminate` runs, or will run. */
 export const ENDING = 3;

@@ -1,3 +1,4 @@
+/** What `spawn` can run: an actor, or a function. */
 import { isPromise } from '../platform/listeners.ts';
 import type { Pid } from '../term/identifiers.ts';
 import type { Behaviour, Process } from './process.ts';

@@ -15,9 +15,10 @@ import type { AnyActor } from './types.ts';
 
 /**
  * Sends messages and signals to other nodes. Every method returns at once. If the node is not connected, the
- * implementation connects first, and they wait. If that fails, the implementation answers `link` and
- * `monitor` with `noconnection`, and drops the rest. But it does not connect for signals that end or answer a
- * link or a monitor, such as `unlink` and `monitorExit`: links and monitors have ended with the connection.
+ * implementation connects first, and the message or signal waits. If that fails, the implementation answers
+ * `link` and `monitor` with `noconnection`, and drops the rest. But it does not connect for signals that end
+ * or answer a link or a monitor, such as `unlink` and `monitorExit`: links and monitors have ended with the
+ * connection.
  */
 export interface SignalSink {
   /**
@@ -95,11 +96,17 @@ export interface RemoteName {
   readonly name: Atom;
 }
 
-/** Finds the processes of routed addresses, on any node. This node's messages to one address keep order. */
+/**
+ * Finds the processes of routed addresses, on any node. Messages of this node to one address arrive in the
+ * order of sending.
+ */
 export interface AddressRouter {
   /** Returns undefined if the process does not run on this node. */
   find(to: RoutedAddress): Process | undefined;
-  /** As `find`, but undefined while the address has earlier messages, which a new one must not overtake. */
+  /**
+   * As `find`, but undefined while earlier messages to the address wait. A new message must not overtake
+   * them.
+   */
   receiver(to: RoutedAddress): Process | undefined;
   /** Tells whose code is running. The search for deadlocks needs that, and so do steps. */
   origin(): CallOrigin | undefined;
@@ -120,11 +127,13 @@ export interface AddressRouter {
   unreachable(node: string, calls: readonly PendingCall[]): void;
   /** Says in a sentence why a call waits for a process. */
   whyWaiting(to: RoutedAddress): string;
+  /** Whether messages to the address wait on this node. */
   isHolding(to: RoutedAddress): boolean;
   /** Whether messages wait here for their turn to start a process, or for held-back sends from SQL. */
   readonly awaitsStarts: boolean;
   /** Whether each connected host holds a receipt for as long as its sender may repeat the message. */
   readonly holdsReceipts: boolean;
+  /** Whether no node is known to host the address. */
   lacksHost(to: RoutedAddress): boolean;
   /** What to add to the error of a call whose target has no such method. */
   readonly noMethodAdvice: string;
@@ -159,6 +168,7 @@ export interface Registry {
   readonly hasGroups?: boolean;
 }
 
+/** Sends text to group leaders, the processes that write the output of other processes. */
 export interface Output {
   /**
    * Resolves when the leader has written the text.

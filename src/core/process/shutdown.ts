@@ -22,7 +22,10 @@ export const STOP_MS = {
 
 const MAX_NAMED = 5;
 
-/** Measures how long a stopping node has waited for its parts, except for supervisors' children. */
+/**
+ * Measures how long a node that stops has waited for its parts. The time that supervisors take for their
+ * children does not count.
+ */
 export class StopTime {
   readonly #clock: Clock;
   #spentMs = 0;

@@ -32,7 +32,10 @@ import { cancelledBy, isOfCall, isOfCallByName, watchKey } from './refs.ts';
 import type { ProcessSystem } from './system.ts';
 import { Down, Exit } from './system-messages.ts';
 
-/** Our links, monitors and calls to one node, and its monitors on us. They end with the connection. */
+/**
+ * Our links, monitors and calls to one other node, and its monitors on our processes. They end with the
+ * connection.
+ */
 class Peer {
   /** Our processes with a link to that node. One that unlinks stays until that node has acknowledged it. */
   readonly linked = new Set<Process>();
@@ -107,7 +110,10 @@ export class Signals {
     if (this.#remoteLinkOf(process, from) === undefined) this.#addRemoteLink(process, from);
   }
 
-  /** UNLINK_ID: we always acknowledge it. Old nodes send UNLINK, which has no `id`. */
+  /**
+   * UNLINK_ID: a process on another node removes a link. We always acknowledge it. Old nodes send UNLINK,
+   * which has no `id`.
+   */
   unlinkFrom(id: bigint | undefined, from: Pid, to: Pid): void {
     const process = this.#system.lookup(to);
     if (process !== undefined && this.#remoteLinkOf(process, from) === 0n)

@@ -198,7 +198,8 @@ export class ProcessSystem {
   // ---- Processes ----
 
   /**
-   * Starts a process. It runs soon, but not before this method returns.
+   * Starts a process. It runs soon, but not before this method returns. Messages wait in its mailbox until
+   * then.
    * @throws OptionsError for wrong arguments or options; NameTakenError if the name is in use; ExitError
    *   while the node stops
    */
@@ -505,6 +506,7 @@ export class ProcessSystem {
     };
   }
 
+  /** Aborted when the node begins to drain. */
   get drainSignal(): AbortSignal {
     return this.#drainBegins.signal;
   }
@@ -562,7 +564,11 @@ export class ProcessSystem {
     this.nodeMonitors.down(node, reason, hidden);
   }
 
-  /** Ends all calls, links and monitors to a node that never connected, so there is no `NodeDown`. */
+  /**
+   * Ends all calls, links and monitors to a node that we could not connect to. There is no `NodeDown`,
+   * because the node was never connected.
+   * @param error - why the connection failed
+   */
   unreachable(node: string, error: Error): void {
     this.calls.unreachable(node);
     this.signals.nodeDown(node, error);

@@ -27,7 +27,10 @@ export interface Keeper {
 export interface Kept {
   /** Returns the state for the next process. */
   read(): unknown;
-  /** When the next process must start even without a message, such as at the end of a delay. In epoch ms. */
+  /**
+   * When the next process must start even without a message, such as at the end of a delay. In milliseconds
+   * since 1970.
+   */
   wakeMs(): number | undefined;
   /** Whether the process must go on even without messages, for example because another watches its state. */
   isBusy(): boolean;

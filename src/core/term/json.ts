@@ -1,7 +1,8 @@
 /**
- * Converts between Erlang terms and JSON values: for the actor option `values: 'json'`, `json()` and
- * `Beamish.call`. `fromTerm` converts what `etf/` has decoded, such as arguments, and `toTerm` what it will
- * encode.
+ * Converts between Erlang terms and JSON values: for actors with the option `values: 'json'`, for exported
+ * functions in `json()`, and for functions that Elixir calls with `Beamish.call`. `fromTerm` converts
+ * received values, such as arguments, after `etf/` has decoded them. `toTerm` converts results, before `etf/`
+ * encodes them.
  */
 import { isUtf8 } from 'node:buffer';
 import { EncodeError } from '../errors.ts';

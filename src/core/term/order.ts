@@ -148,7 +148,10 @@ function atomName(value: unknown): string {
   return value instanceof Atom ? value.name : value === null ? 'nil' : String(value);
 }
 
-/** Compares by code points, as Erlang does. JavaScript's `<` uses UTF-16 units, which differ above U+D7FF. */
+/**
+ * Compares by code points, as Erlang does. JavaScript's `<` compares UTF-16 units, whose order differs above
+ * U+D7FF.
+ */
 function compareText(a: string, b: string): number {
   const length = Math.min(a.length, b.length);
   for (let i = 0; i < length; i++) {

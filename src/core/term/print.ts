@@ -45,7 +45,10 @@ export function inspectTerm(value: unknown): string {
   return printAt(value, 0, printingOf(MAX_PRINT_CHARACTERS));
 }
 
-/** Like `inspectTerm`, but reads only the start of a large value, and returns only that of a long text. */
+/**
+ * Like `inspectTerm`, but returns only the beginning of a long text. It also reads only the beginning of a
+ * large value.
+ */
 export function inspectStart(value: unknown, characters: number): string {
   return cut(printAt(value, 0, printingOf(characters)), characters);
 }

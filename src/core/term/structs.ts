@@ -96,7 +96,8 @@ export function structToJson(value: AtomMap, name: string, fromTerm: FromTerm): 
     const form = known(value, name, fromTerm);
     if (form !== undefined) return form;
   } catch {
-    // A field is missing or wrong. So the value only has a known struct's name, and counts as unknown.
+    // A field is missing or wrong. So the value has only the name of a known struct, and is treated like an
+    // unknown struct.
   }
   const { __struct__, ...fields } = value;
   return Object.fromEntries(Object.entries(fields).map(([key, content]) => [key, fromTerm(content)]));

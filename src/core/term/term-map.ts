@@ -23,7 +23,10 @@ interface Entry<V> {
  * @throws TypeError from each method if the key is not a term
  */
 export class TermMap<V> {
-  /** Keys that JavaScript compares as Erlang does, as most names are. They save the memory of an `Entry`. */
+  /**
+   * Keys that JavaScript compares as Erlang does. They need no `Entry`, which saves memory: most names are
+   * such keys.
+   */
   readonly #simple = new Map<unknown, V>();
   readonly #others = new Map<string, Entry<V>>();
 

@@ -88,7 +88,8 @@ export function clusterCommands(options: ClusterCommandsOptions): Arbitrary<Clus
     one.map((name) =>
       command(
         `restart(${name})`,
-        // A node cannot start while its machine's port mapper is paused, which any paused node may run.
+        // A node cannot start while the port mapper of its machine is paused, and any paused node may run
+        // that port mapper.
         ({ paused }) => paused.size === 0,
         async (model, cluster) => {
           model.up.add(name);

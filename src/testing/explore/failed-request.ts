@@ -21,6 +21,7 @@ export type RequestPoint = {
   | { readonly fault: 'lateRetry'; readonly afterMs: number; readonly slowStep: string }
 );
 
+/** The request that fails. */
 interface Target {
   readonly step: AskingStep;
   /** Undefined if the attempt fails at its start. */

@@ -10,6 +10,7 @@ import { currentGuest, exitCodeOfTest, type GuestProcess, type OwnGlobals } from
 import { toOriginalPlaces } from './loader/index.ts';
 import type { Machine } from './machine.ts';
 
+/** How a program has ended by itself. */
 export interface Ending {
   readonly why: string;
   readonly isError: boolean;

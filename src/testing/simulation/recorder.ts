@@ -46,7 +46,10 @@ const PAUSE_PER_PEER = 0.2;
 /** Longer states are cut. Reading this many characters takes as long as reading one more process. */
 const CHARACTERS = 1_000;
 const MAX_NODES = 100;
-/** With more changed properties of nodes and processes, every two moments of the older half become one. */
+/**
+ * If the recording has more changed properties of nodes and processes, every two moments of its older half
+ * become one.
+ */
 const MAX_CHANGES = 40_000;
 
 interface SeenProcess {

@@ -1,4 +1,7 @@
-/** How a simulation is run again: the variable with its seed, and the command that failures show. */
+/**
+ * How a simulation is run again: the environment variable with its seed, and the command that errors and
+ * failed tests show.
+ */
 import { createRequire } from 'node:module';
 import { sep } from 'node:path';
 import process from 'node:process';

@@ -1,3 +1,4 @@
+/** The clock of a simulation, which jumps from one timer to the next. */
 import * as xstate from 'xstate';
 import type { Clock, TimerHandle } from '../../core/platform/clock.ts';
 import { provideXState } from '../../core/platform/xstate.ts';
@@ -324,7 +325,10 @@ export class VirtualClock implements Clock {
     }
   }
 
-  /** Moves time to the next timer and returns its callback. If a wait ends earlier, only ends that wait. */
+  /**
+   * Moves time to the next timer and returns its callback. If a wait ends earlier, moves to that time and
+   * ends it.
+   */
   #dueTimer(): (() => void) | undefined {
     let limitMs = Number.POSITIVE_INFINITY;
     for (const { untilMs } of this.#waiters) if (untilMs < limitMs) limitMs = untilMs;

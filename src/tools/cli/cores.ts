@@ -116,7 +116,8 @@ export async function startOnCores(command: Command, input: Input, io: Io): Prom
     names = [first, ...Array.from({ length: count - 1 }, (_, i) => `${alive}-${i + 2}@${host}`)];
     for (const name of names.slice(1)) others.push(run(() => flagsOfNode(name)));
   };
-  // The others start when the first node is up. Its name tells their host, and it starts the port mapper.
+  // The others start when the first node is up. Its name tells their host, and it has started the port mapper
+  // for them.
   await run(() => flagsOfNode(names[0] ?? given), startOthers);
   await Promise.all(others);
   release();

@@ -87,7 +87,8 @@ export const start: Command = {
     const actors = distinct(modules.flatMap((module) => module.actors));
     const entities = distinct(modules.flatMap((module) => module.entities));
 
-    // We listen before the node starts, so that a signal during the start also stops the node cleanly.
+    // We listen for signals before the node starts, so that a signal during the start also stops the node
+    // cleanly.
     let release = (): void => {};
     const stopped = new Promise<void>((resolve) => {
       release = io.onStop(resolve);

@@ -14,7 +14,10 @@ import { sealedFormat } from '../../core/wire/gossip/sealed.ts';
 import { type Report, reporter, sentence } from './finding.ts';
 import { isLoopback } from './machine.ts';
 
-/** Every node sends a heartbeat at least once in `MAX_HEARTBEAT_PAUSE_MS`. It may arrive 500 ms late. */
+/**
+ * Every node sends a heartbeat at least once in `MAX_HEARTBEAT_PAUSE_MS`. We wait 500 ms longer, because it
+ * may arrive late.
+ */
 const LISTEN_MS = MAX_HEARTBEAT_PAUSE_MS + 500;
 /** How long a datagram may take to come back to the machine that sent it. */
 const PROBE_MS = 500;

@@ -55,7 +55,10 @@ export async function registeredNodes(at: PortMapperAddress): Promise<readonly N
   return found.nodes;
 }
 
-/** Returns the full name that `beamish start` gives a node here. @param discovery - that node's option */
+/**
+ * Returns the full name of a node that `beamish start` starts on this machine. @param discovery - the option
+ * of that node
+ */
 export async function fullName(
   name: string,
   discovery: NodeOptions['discovery'],

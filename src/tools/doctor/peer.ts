@@ -50,7 +50,8 @@ export async function checkPeer(env: Env, question: PeerQuestion, report: Report
   if (addresses === undefined) return;
   const found = await findPort(env, question, addresses, report);
   if (found === undefined) return;
-  // An attacker's port mapper could name any port. So if we may not connect, we try no other addresses.
+  // An attacker's port mapper could name any port. So if we may not connect, we do not try this port at other
+  // addresses.
   const at =
     question.connect !== undefined && addresses.length > 1
       ? await checkAddresses(env, question, addresses, found, report)

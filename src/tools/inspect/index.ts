@@ -65,7 +65,9 @@ export interface ProcessDetails extends ProcessRow {
   readonly messages: readonly string[];
   /** The answer of Erlang's `sys:get_state`. Undefined if the process has no such state. */
   readonly state: string | undefined;
-  /** If it runs an XState machine: its outermost state, which contains all others, and its context. */
+  /**
+   * If the process runs an XState machine: its outermost state, which contains all others, and its context.
+   */
   readonly machine?: { readonly states: ChartState; readonly context: string } | undefined;
   /** The names of the actor's methods. Undefined if the process runs a function, and on Erlang nodes. */
   readonly methods?: readonly string[] | undefined;
@@ -146,7 +148,10 @@ export interface LinkRow {
 }
 
 export interface Links {
-  /** The longest delay of a timer while measuring. Undefined on Erlang nodes, where no process blocks. */
+  /**
+   * The longest delay of a timer during the measurement. Undefined on Erlang nodes, where no process can
+   * delay the others.
+   */
   readonly delayMs: number | undefined;
   readonly links: readonly LinkRow[];
 }

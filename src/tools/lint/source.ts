@@ -20,6 +20,7 @@ export interface SourceCode {
   getText(node: Node): string;
 }
 
+/** The nodes and variables of one file. */
 export class Source {
   /** Each node comes after its children. */
   readonly nodes: Node[] = [];

@@ -112,6 +112,7 @@ export class GlobalRegistry implements api.GlobalRegistry, GlobalResolver {
   /** Rejects the waits for a name and for the first join when the node stops. */
   readonly #waiting = new Set<(error: unknown) => void>();
   readonly #deadlines: Deadlines;
+  /** Changes and locks that wait for the first join. */
   readonly #afterFirstJoin = new Set<() => void>();
   /** Calls that wait until `whyStarting` is undefined. */
   readonly #afterStart = new Set<() => void>();

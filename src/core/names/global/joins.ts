@@ -44,7 +44,10 @@ import type { Members } from './partitions.ts';
 const SYNC_LIMIT_MS = 5_000;
 /** The wait for `in_sync` while a member is doubtful. It may be the one that should have told this node. */
 const DOUBT_LIMIT_MS = 1_000;
-/** Each repetition of `init_connect` doubles the wait. After a wait of this length, the last one is sent. */
+/**
+ * This node repeats `init_connect`, and waits twice as long each time. After a wait of this length, it sends
+ * the last `init_connect`.
+ */
 const LONGEST_HELLO_MS = 80_000;
 /** The pause before a join that begins for the third time. It doubles with each further time. */
 const RESTART_PAUSE_MS = 20;
@@ -237,7 +240,10 @@ export class Joins {
     this.#againTimers.set(node, timer);
   }
 
-  /** Beamish nodes keep their connection, so no call fails. An Erlang node joins again only on a new one. */
+  /**
+   * Beamish nodes keep their connection, so no call fails. An Erlang node joins again only after a new
+   * connection.
+   */
   #joinAgain(node: string): void {
     const why = 'one of the two nodes does not know that they already share their global names';
     if (!this.#o.isBeamish(node)) {
@@ -356,8 +362,9 @@ export class Joins {
   }
 
   /**
-   * The node has our names, because a member has joined with it. The member tells us so, perhaps later. If
-   * the member stops before that, we join with the node ourselves.
+   * The node has the same names as this node, because a member of our partition has joined with that node.
+   * The member also tells us about the node, perhaps later. If the member stops before that, we join with the
+   * node ourselves.
    */
   inSync(node: string, isMember: boolean): void {
     const { members } = this.#o;

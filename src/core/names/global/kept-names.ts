@@ -23,6 +23,7 @@ export class KeptNames {
   readonly #listener: NameListener;
   /** None of them is in the table. */
   readonly #kept = new TermMap<Named>();
+  /** The nodes that may have kept names. */
   readonly nodes = new Set<string>();
 
   constructor(table: NameTable, listener: NameListener) {

@@ -25,6 +25,7 @@ const OLDEST_VSN = 5;
 const MAX_MEMBERS = 4_096;
 
 export const GLOBAL_NAME_SERVER = 'global_name_server';
+/** The resource of the lock that protects all names. */
 export const GLOBAL = atom('global');
 
 const INSERT = atom('insert');
@@ -71,7 +72,10 @@ export interface InitConnect {
   readonly members: readonly string[];
 }
 
-/** The last message of a join: the changes of names that this node must make, and the peer's members. */
+/**
+ * The last message of a join: the changes of names that this node must make, and the other members of the
+ * peer's partition.
+ */
 export interface Resolved {
   readonly type: 'resolved';
   readonly node: string;

@@ -13,6 +13,7 @@ export interface Net {
   disconnect(node: string, comesBack: boolean): void;
   isConnected(node: string): boolean;
   isBeamish(node: string): boolean;
+  /** Connected nodes that are not hidden. */
   visible(): readonly string[];
   readonly watch: Watch;
 }

@@ -25,7 +25,10 @@ export class Members {
   readonly pending = new Map<string, number>();
   /** Protocol versions of members, or 0 if unknown. */
   readonly known = new Map<string, number>();
-  /** Nodes that have joined with this node, or have sent it `in_sync`. `sync()` waits for this. */
+  /**
+   * Nodes that have joined with this node, or have told it with `in_sync` that they have the same names.
+   * `sync()` waits for this.
+   */
   readonly synced = new Set<string>();
   /** Nodes that we disconnect from on purpose, so that we do not report a loss. */
   readonly removing = new Set<string>();

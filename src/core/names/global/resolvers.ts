@@ -147,7 +147,10 @@ export class Resolvers {
     }
   }
 
-  /** In another node's `resolve_it`, the name 1.0 arrives as 1. So this method also searches by process. */
+  /**
+   * If another node calls `resolve_it` for the name 1.0, the name arrives here as 1. So this method also
+   * searches by process.
+   */
   #find(name: unknown, pid1: Pid, pid2: Pid): Registration | undefined {
     const found = this.#functions.get(name);
     if (found?.pid === pid1 || found?.pid === pid2) return found;

@@ -18,8 +18,9 @@ import { Tuple, tuple } from '../../term/tuple.ts';
  *   contains the group twice.
  *
  * Nodes of OTP 29 send each other newer messages, which we can read. We never send them, because they crash
- * the scope processes of OTP 23 to 28: `{discover, Peer, Version}`, `{'$gen_cast', {local_data, Peer,
- * Version, #{Group => [Pid]}}}` and `{update, Peer, [{Group, Joined, Left}]}`.
+ * the scope processes of OTP 23 to 28: `{discover, Peer, Version}`,
+ * `{'$gen_cast', {local_data, Peer, Version, #{Group => [Pid]}}}` and
+ * `{update, Peer, [{Group, Joined, Left}]}`.
  */
 type PgMessage =
   | { readonly type: 'discover'; readonly peer: Pid }

@@ -74,6 +74,7 @@ interface Receiver {
   hasOurMembers: boolean;
 }
 
+/** A scope process on another node. */
 interface Peer extends Receiver {
   readonly pid: Pid;
   readonly groups: Map<Group, Members>;

@@ -1,4 +1,7 @@
-/** One scope: its process carries out what `scope-machine.ts` decides, and its methods are `node.groups`. */
+/**
+ * One scope of process groups: its process carries out what `scope-machine.ts` decides, and its methods are
+ * the API of `node.groups`.
+ */
 
 import { actor } from '../../actor/actor.ts';
 import type { ActorSelf } from '../../actor/actor-self.ts';
@@ -33,6 +36,7 @@ export interface ScopeOptions {
   readonly clock: Clock;
   readonly telemetry: Telemetry;
   readonly logger: Logger;
+  /** Names of connected nodes that are not hidden. */
   visibleNodes(): readonly string[];
   isConnected(node: string): boolean;
 }

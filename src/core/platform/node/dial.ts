@@ -64,7 +64,10 @@ export function dial(
   return giveUp;
 }
 
-/** Turns `::ffff:10.0.0.1`, as a listener on all interfaces sees an IPv4 caller, into `10.0.0.1`. */
+/**
+ * Turns `::ffff:10.0.0.1` into `10.0.0.1`. A listener on all interfaces sees IPv4 callers with such IPv6
+ * addresses.
+ */
 export function plainAddress(address: string | undefined): string {
   if (address === undefined) return '';
   return address.startsWith('::ffff:') && address.includes('.') ? address.slice(7) : address;

@@ -12,7 +12,10 @@ import type { Heap, HeapWatch } from '../index.ts';
 const MIB = 1024 * 1024;
 /** Above this share of the limit, collections are watched. */
 const WATCHED = 0.5;
-/** Above this, half of the gaps in pages count. V8 limits the pages, and large objects fit into no gaps. */
+/**
+ * Above this one, half of the gaps in pages count. V8 limits the pages, and large objects do not fit into
+ * gaps.
+ */
 const FRAGMENTED = 0.65;
 /** Without flags, the young generation has less than this share of `heap_size_limit`, */
 const YOUNG_SHARE = 0.1;

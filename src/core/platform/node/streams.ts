@@ -36,8 +36,9 @@ import { SWITCH_KEY_ID, switchToTls } from './tls-key.ts';
 const END_GRACE_MS = 5_000;
 
 /**
- * All connections that we open without TLS share this buffer, or Node.js would allocate one for each read.
- * Its option for this, `onread`, works neither for accepted connections nor for TLS.
+ * All connections that we open without TLS read into this buffer, one after the other. Without it, Node.js
+ * allocates a buffer for each read. Its option for this, `onread`, works neither for accepted connections nor
+ * for TLS.
  */
 const READ_BUFFER = Buffer.allocUnsafeSlow(256 * 1024);
 

@@ -41,7 +41,10 @@ export class Identity implements TlsIdentity {
     this.#content = read(material);
   }
 
-  /** The files' content for the next handshake. If changed files cannot be used, the previous one stays. */
+  /**
+   * The content of the files for the next handshake. If changed files cannot be used, this is the previous
+   * content.
+   */
   get current(): Content {
     // Checks the files' state before it reads them, so that the next handshake notices a change meanwhile.
     const stamp = stampOf(this.material);

@@ -30,7 +30,8 @@ export function secureWithKey(socket: Socket, { id, secret }: SharedKey): TLSSoc
     ...PROTOCOL,
     socket,
     pskCallback: () => ({ psk: secret, identity: id }),
-    // A server may ignore the key and use a certificate. This client trusts no authority, so it accepts none.
+    // A server may ignore the key and use a certificate. This client trusts no authority, so it accepts no
+    // certificate.
     ca: [],
   });
 }

@@ -1,4 +1,7 @@
-/** Traces of OpenTelemetry. Its API package is an optional dependency, which tracing programs have. */
+/**
+ * Traces of OpenTelemetry. Its API package is an optional dependency: programs that record traces have
+ * installed it.
+ */
 import type * as OpenTelemetry from '@opentelemetry/api';
 import { isError, messageOf, nameOf } from '../../errors.ts';
 import { isPromise } from '../listeners.ts';

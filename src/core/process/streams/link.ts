@@ -101,6 +101,7 @@ export class Link {
   #hasPassed = false;
   /** Then it enters the list of the next producer too, also if the reader wants no item now. */
   #hasEntered = false;
+  /** How many items were asked for and have not arrived. */
   #wanted = 0;
   /** What was missed with earlier producers. */
   #missedBefore = 0;

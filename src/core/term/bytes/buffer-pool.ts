@@ -8,8 +8,9 @@ const LARGEST_BYTES = 4 * 1024 * 1024;
 const LEAST_KEPT_MS = 1_000;
 
 /**
- * Keeps the buffers of a node's connections for later use. New memory takes eight times as long as a copy
- * into it (320 µs per MiB instead of 40 µs), which would limit the speed of long messages.
+ * Keeps the buffers of a node's connections for later use. To get new memory from the operating system takes
+ * eight times as long as to copy bytes into it (320 µs per MiB instead of 40 µs). This would limit the speed
+ * of long messages.
  */
 export class BufferPool {
   readonly #outgoing = new Spares();

@@ -41,7 +41,10 @@ export class LengthFramer {
   isInTarget = false;
   /** True if the current frame is long and alone in its memory, so that the caller may `keepLong` it. */
   isOwn = false;
-  /** Whether `next` returns the start of a too long frame and skips the rest, or throws a `LimitError`. */
+  /**
+   * Whether `next` returns the beginning of a frame that is too long, and skips the rest. Otherwise it throws
+   * a `LimitError`.
+   */
   skipsLongFrames = false;
   /** Set if only the beginning of the current frame is in `buffer`, because the frame is too long. */
   tooLong: LimitError | undefined;

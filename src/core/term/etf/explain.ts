@@ -1,3 +1,7 @@
+/**
+ * Finds the part of a value that cannot be encoded. Encoders do not keep track of where they are, so this
+ * code walks through the value again after an error.
+ */
 import { isPlain } from '../../checks.ts';
 import { BeamishError, EncodeError, messageOf } from '../../errors.ts';
 import { refusalOf } from '../arrays.ts';

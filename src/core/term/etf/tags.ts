@@ -34,7 +34,10 @@ export const ATOM_UTF8_EXT = 118;
 export const SMALL_ATOM_UTF8_EXT = 119;
 export const V4_PORT_EXT = 120;
 
-/** The deepest nesting to encode, and by default to decode. Erlang has no limit. Real ones stay below 50. */
+/**
+ * The deepest nesting that is encoded, and decoded by default. Erlang has no limit. Real messages stay
+ * below 50.
+ */
 export const MAX_TERM_DEPTH = 1024;
 /** The longest list of bytes that is encoded as STRING_EXT. Its length has 16 bits. */
 export const MAX_STRING_EXT = 65_535;

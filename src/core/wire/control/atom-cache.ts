@@ -83,7 +83,10 @@ export class AtomWriter implements AtomIndexes {
   readonly #local: Atom;
   readonly #peer: Atom;
   readonly #slots: (Atom | undefined)[] = new Array(SLOTS).fill(undefined);
-  /** For each slot: the number of its last frame times 256, plus its index in the header of that frame. */
+  /**
+   * For each slot: the number of the last frame that used it times 256, plus the slot's index in the header
+   * of that frame.
+   */
   readonly #usedBy = new Float64Array(SLOTS);
   readonly #refs = new Uint16Array(MAX_REFS + 1);
   #frame = 0;

@@ -55,7 +55,10 @@ interface DistDecoderOptions {
   readonly heap?: Heap | undefined;
 }
 
-/** The operations with a trace token, and the same operations without it. */
+/**
+ * The operations with a trace token (a term that Erlang uses for tracing), and the same operations without
+ * it.
+ */
 const UNTRACED: ReadonlyMap<number, number> = new Map([
   [op.SEND_TT, op.SEND],
   [op.ALIAS_SEND_TT, op.ALIAS_SEND],
@@ -493,7 +496,10 @@ export class DistDecoder {
     return this.#hasToken && !this.#readToken() ? this.#token : this.#value();
   }
 
-  /** The trace token precedes the payload or the tuple's reason. Returns false if it is `Unreadable`. */
+  /**
+   * The trace token comes before the payload, or before the reason in the control tuple. Returns false if it
+   * is `Unreadable`.
+   */
   #readToken(): boolean {
     this.#token = this.#value();
     this.#terms.outermost = undefined;

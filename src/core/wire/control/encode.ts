@@ -363,7 +363,8 @@ export class DistEncoder {
     const bytes = w.position - bodyAt;
     const isPacked = this.packed !== undefined;
     if (bytes > (isPacked ? OWN_FRAGMENT_DATA_BYTES : FRAGMENT_DATA_BYTES) + WHOLE_ABOVE_BYTES) {
-      // The control tuple must fit into the first fragment. The queue takes fragments only from a pid.
+      // The control tuple must fit into the first fragment. The queue accepts fragments only from a sender
+      // with a pid.
       const controlBytes = payloadAt - bodyAt;
       const fits = payloadAt >= 0 && controlBytes <= FRAGMENT_DATA_BYTES;
       if (fits && this.#bulk !== undefined && this.#from instanceof Pid) {

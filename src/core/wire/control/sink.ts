@@ -22,7 +22,10 @@ export interface ControlSink {
   regSend(from: Pid, toName: Atom, message: unknown): void;
   /** SEND_SENDER_TT or REG_SEND_TT from a Beamish node: a call that continues a trace of OpenTelemetry. */
   sendTraced(from: Pid, to: Pid | Atom, message: unknown, trace: string): void;
-  /** ALIAS_SEND, or ALTACT_SIG_SEND with the alias flag. An alias is a temporary address of a process. */
+  /**
+   * ALIAS_SEND, or ALTACT_SIG_SEND with the alias flag. An alias is a temporary address of a process, usually
+   * for the answer to a call.
+   */
   aliasSend(from: Pid, alias: Ref, message: unknown): void;
   link(from: Pid, to: Pid): void;
   /** UNLINK, from old releases of OTP. It is not acknowledged. */

@@ -1,7 +1,10 @@
 interface TickerOptions {
   /** Like OTP's `net_ticktime`. */
   readonly netTickTimeMs: number;
-  /** Whether either node is hidden. Then a silent peer gets ticks even beside other data, as in OTP. */
+  /**
+   * Whether one of the two nodes is hidden. Then a silent peer gets ticks even while other data is sent, as
+   * in OTP.
+   */
   readonly hidden: boolean;
   /** How many times per `netTickTimeMs` the ticker checks the connection. @default 4 */
   readonly tickIntensity?: number;
@@ -64,8 +67,9 @@ export class Ticker {
   }
 
   /**
-   * Call this when bytes arrive. Returns whether to answer with a tick: only if nothing was written since the
-   * bytes before. Here `written` counts ticks too, so an answer to a tick gets no answer.
+   * Call this when bytes arrive. Returns whether to answer them with a tick: only if nothing was written
+   * since the bytes before them. Here `written` counts ticks too, so the peer's answer to a tick gets no
+   * answer.
    */
   answers(written: number, nowMs: number): boolean {
     if (written !== this.#writtenAtRead) {

@@ -14,6 +14,7 @@ const REORDER_WINDOW = 32;
 
 type Judgement = 'fresh' | 'replayed' | 'late' | 'early';
 
+/** What we remember of the newest datagram of a sender. */
 interface Sender {
   creation: number;
   sequence: number;

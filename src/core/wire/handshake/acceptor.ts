@@ -286,7 +286,10 @@ export class Acceptor {
     return { type: 'up', peer, replacesOld: this.#replacesOld };
   }
 
-  /** The node that asks for a name and the one that gives it are mutually hidden. OTP returns NAME_ME too. */
+  /**
+   * A node that asks for a name and the node that gives the name treat each other as hidden. OTP sends
+   * NAME_ME back, too.
+   */
   get #localFlags(): DistFlags {
     const { flags } = this.#options.local;
     const told = this.#challengeVersion === 5 ? flags & 0xffffffffn : flags;

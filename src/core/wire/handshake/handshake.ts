@@ -25,6 +25,7 @@ export interface PeerNode {
   readonly name: string;
   /** 0 if the peer used version 5. */
   readonly creation: number;
+  /** The flags that both sides have sent. */
   readonly flags: DistFlags;
   /** True if either side is hidden. Both then treat the connection as hidden. */
   readonly hidden: boolean;

@@ -24,8 +24,9 @@ const TYPED_ARRAYS: readonly (Float64ArrayConstructor | DataViewConstructor | Ar
 ] as never;
 
 /**
- * Whether this is an instance of a subclass of a built-in class. It cannot be sent: only the built-in class
- * would arrive. We count prototypes, because each realm (`node:vm`, Jest) has its own.
+ * Whether this is an instance of a subclass of a built-in class. It cannot be sent, because only the built-in
+ * class would arrive. We count prototypes instead of comparing them, because each realm (`node:vm`, Jest) has
+ * its own.
  */
 export function isExtended(value: object): boolean {
   if (isDate(value)) return !isPlainDate(value);

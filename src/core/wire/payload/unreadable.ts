@@ -7,7 +7,10 @@ import type { Tuple } from '../../term/tuple.ts';
  */
 export class Unreadable {
   readonly error: DecodeError | LimitError;
-  /** The payload's elements before the unreadable one. They show whether it is a call or an answer. */
+  /**
+   * The elements of the payload before the one that cannot be read. They show whether the message is a call
+   * or an answer.
+   */
   readonly start: Tuple;
 
   constructor(error: DecodeError | LimitError, start: Tuple) {

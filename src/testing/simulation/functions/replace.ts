@@ -35,7 +35,10 @@ export interface Replacement {
   readonly promisified?: () => unknown;
 }
 
-/** Puts a value into an object, for the test and all programs. The returned function restores the former. */
+/**
+ * Puts a value into an object, for the test and all programs. Returns a function that restores the former
+ * one.
+ */
 export function put(object: object, name: PropertyKey, value: unknown): () => void {
   const share = <T>(fn: () => T): T => (isOwnedNow(object) ? forEveryone(fn) : fn());
   const restore = share(() => putNow(object, name, value));
@@ -85,7 +88,10 @@ export function replace(replacement: Replacement): () => void {
   return put(object, name, proxy);
 }
 
-/** Tells the simulation that its code uses a real function, unless Node.js, this package or XState does. */
+/**
+ * Tells the running simulation that its code uses a real function, unless Node.js, this package or XState has
+ * called it.
+ */
 export function reportEscape(what: string): void {
   const simulation = currentSimulation();
   if (simulation === undefined) return;

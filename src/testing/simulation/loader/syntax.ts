@@ -37,7 +37,8 @@ interface Binding {
 export interface Converted {
   /**
    * With `$mportScope`, which has the imports as properties, it returns a generator function. Its first step
-   * gives `$mportDefine` a getter for each export. Its second step runs the module. Its first line is added.
+   * gives `$mportDefine` a getter for each export. Its second step runs the module. It has one line more, at
+   * the top.
    */
   readonly code: string;
   /** The specifiers of its static imports, in their order. */

@@ -227,6 +227,7 @@ export class ClusterWatch {
     return names;
   }
 
+  /** Watches all nodes of the cluster. */
   #follow(isFirst: boolean): void {
     const { inspector, clock } = this.#options;
     const names = this.#names();
@@ -293,7 +294,10 @@ export class ClusterWatch {
     return latestEvents([...changes, ...lines]);
   }
 
-  /** Returns what the nodes have recorded since the history's last sample, or undefined if it has that. */
+  /**
+   * Returns what the nodes have recorded since the last sample of the history, or undefined if the history
+   * already has it.
+   */
   #takePast(watches: readonly NodeWatch[], linkCount: number, nowMs: number): readonly Sample[] | undefined {
     if (this.#hasPast) return undefined;
     this.#hasPast = true;

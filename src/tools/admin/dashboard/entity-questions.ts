@@ -98,7 +98,10 @@ export class EntityQuestions {
     );
   }
 
-  /** Finds the stored keys without a process that contain the text. The process search finds the others. */
+  /**
+   * Finds keys that have a saved state and no process, and contain the text. The search for processes finds
+   * the others.
+   */
   async search(text: string): Promise<FoundKeys> {
     const pages = await Promise.all(
       (await this.#wanted(text)).map(async ({ entity, part }) => {

@@ -1,4 +1,7 @@
-/** Makes the page's lists from what the nodes answer, or in the report of a simulation from the recording. */
+/**
+ * Makes the lists of the page from what the nodes answer. The report of a simulation makes them from what was
+ * recorded.
+ */
 
 import { folded } from '../../../core/plain-text.ts';
 import type { EntitiesSnapshot } from '../../../index.ts';

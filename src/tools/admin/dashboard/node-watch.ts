@@ -18,12 +18,18 @@ const PAUSE_MS = 1_000;
 const FIRST_PAUSE_MS = 100;
 /** While no page is open. */
 const UNSEEN_PAUSE_MS = 5_000;
-/** The page shows the slowest answer of this time, because a blocked event loop delays only some answers. */
+/**
+ * Of the answers in this time, the page shows the slowest, because a blocked event loop delays only some
+ * answers.
+ */
 const KEPT_MS = 10_000;
 const LONGEST_MAILBOXES = 20;
 /** The nodes of a large cluster are asked less often, so that the node with the dashboard has little work. */
 const PAUSE_MS_PER_NODE = 20;
-/** To find the longest mailboxes, a node reads all. So nodes with many processes are asked less often. */
+/**
+ * To find the longest mailboxes, a node reads all of them. So nodes with very many processes are asked less
+ * often.
+ */
 const PAUSE_MS_PER_PROCESS = 0.025;
 const LONGEST_READING_PAUSE_MS = 4_000;
 /** The question about links comes even less often, because each node measures its links to all others. */

@@ -6,6 +6,7 @@ export interface Point {
   readonly value: number;
 }
 
+/** What the numbers of a chart mean. */
 export interface Scale {
   readonly text: (value: number) => string;
   /** The text of a grid line, if it should be shorter. */

@@ -1,3 +1,5 @@
+/** The view with the tasks whose last run has failed, the latest first. */
+
 import { addressText, durationText, whyNoBulkRerun } from '../../../durable/entity/operations/task-text.ts';
 import type { FailureList } from '../dashboard/messages.ts';
 import { field, go } from './address.ts';

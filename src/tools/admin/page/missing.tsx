@@ -16,6 +16,7 @@ interface MissingProps {
   readonly ask: Ask;
 }
 
+/** Checks why a node does not join. */
 export function Missing({ server, absent, strangers, asked, ask }: MissingProps) {
   const [text, setText] = useState('');
   const card = useRef<HTMLElement>(null);

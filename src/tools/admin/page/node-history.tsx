@@ -21,7 +21,10 @@ const CHARTS: readonly ChartKind[] = [
   { title: 'Memory', what: 'memoryBytes', scale: SIZES },
 ];
 
-/** The last ten minutes of one node. A Beamish node records them itself, and the server those of Erlang. */
+/**
+ * The last ten minutes of one node. A Beamish node records them itself. For an Erlang node, the server of the
+ * page does.
+ */
 export function NodeHistory({ node }: { readonly node: string }) {
   const { data, error } = usePolled<RecordView>('record', { node });
   const answeredMs = useMemo(() => Date.now(), [data]);

@@ -5,7 +5,10 @@ import { momentText, shortName } from './text.ts';
 
 /** Playing a run takes at most this long. In a shorter run, a virtual second takes a second. */
 const PLAY_MS = 30_000;
-/** The network and each node have a lane. With more lanes, the timeline shows only that of the network. */
+/**
+ * The network and each node have a lane. If there are more lanes than this, the timeline shows only that of
+ * the network.
+ */
 const SHOWN_LANES = 13;
 
 export function Player({ run }: { readonly run: Run }) {

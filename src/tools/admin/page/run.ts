@@ -324,7 +324,10 @@ export class Run implements Source {
     return nameList([...this.#nodes().flatMap(({ names }) => names), ...local], search, global === 'true');
   }
 
-  /** Lists a group's members as their own nodes know them. Other nodes may not yet, or no longer, do so. */
+  /**
+   * Lists the members of a group as their own nodes know them. Other nodes may not know them yet, or not any
+   * more.
+   */
   #groupList(search: string): GroupList {
     const groups = new Map<string, GroupRow>();
     for (const { name, groups: known } of this.#nodes())

@@ -1,3 +1,4 @@
+/** Checkboxes in a list of tasks. */
 import { useState } from 'preact/hooks';
 import { addressText } from '../../../durable/entity/operations/task-text.ts';
 import type { Work } from '../dashboard/messages.ts';

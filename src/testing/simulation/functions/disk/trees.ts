@@ -9,7 +9,9 @@ import { later } from './native.ts';
 import { absolute, asGiven } from './paths.ts';
 import { real } from './real.ts';
 
-/** Works now, and gives the result to the callback in a later turn. Without one, returns a promise. */
+/**
+ * Does the work now, and gives its result to the callback in a later turn. Without one, returns a promise.
+ */
 function inTurn(guest: Guest, callback: unknown, work: () => unknown): Promise<unknown> | undefined {
   if (typeof callback !== 'function')
     return new Promise((resolve, reject) => {

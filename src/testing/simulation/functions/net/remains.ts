@@ -34,7 +34,8 @@ export function abandon(sockets: Sockets, freeHandle: () => void): void {
   later(freeHandle);
   for (const socket of new Set(sockets)) {
     if (socket === undefined) continue;
-    // An undici `Agent` may outlive the program, and must not reuse its idle connection. No request waits.
+    // An `Agent` of undici may outlive the program, and must not use its idle connection again. No request
+    // waits on it.
     if (hidden(socket, 'no ref') === true && !socket.destroyed) socket.destroy().emit('close', false);
     mute(socket);
     const session = sessionOf(socket);
