@@ -3,7 +3,13 @@ import { expect } from 'vitest';
 
 type Fact = string | RegExp;
 
-const patternOf = (fact: Fact): string => (typeof fact === 'string' ? RegExp.escape(fact) : fact.source);
+/** A number at either end of a fact must be whole, so that `6 MB` does not match `256 MB`. */
+function patternOf(fact: Fact): string {
+  if (typeof fact !== 'string') return fact.source;
+  const before = /^\d/.test(fact) ? '(?<!\\d)' : '';
+  const after = /\d$/.test(fact) ? '(?!\\d)' : '';
+  return before + RegExp.escape(fact) + after;
+}
 
 /** Matches a text in which one line has all the facts, in any order. */
 export const naming = (...facts: Fact[]): RegExp =>
