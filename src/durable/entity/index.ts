@@ -134,7 +134,7 @@
  * Each imports only those before it, and `../storage/`.
  *
  * - `placement/`: which host owns which shard, as machines without I/O. `host-machine.ts` decides it, and
- *   `arbitration.ts` with an arbiter.
+ *   `arbitration.ts` with an arbiter. Tests copy these machines, so they keep no state in `#` fields.
  * - `key/`: the definition of an entity, and what each key has: its machine, alarms, feeds and `self`.
  *   `key-state.ts` is the interface of the two kinds of state.
  * - `state/`: the core of the option `state`: handlers, commit points, the output gate, feeds and rows.

@@ -1,7 +1,8 @@
 /**
  * One feed of a key with `state`. Its events are stored beside the state, and a write adds the new ones. At a
  * commit point, `feeds.ts` calls `writeRows` if the feed `isBehind`, then `markCommitted`, and `release` when
- * that point is durable. An undo calls `dropAfter`, and each write calls `stored`.
+ * that point is durable. An undo calls `dropAfter`, and each write calls `stored`. Read the base class
+ * in `../key/feed.ts` first, which defines `keep` and the writers.
  *
  * A *paged* feed has its events as rows (`rows.ts`), and only the latest ones in memory. A feed becomes paged
  * by its option, or by its weight, which leaves the meaning of `keep` as it is. Each commit point adds the

@@ -5,7 +5,8 @@
  * `receipts.ts` stores the result.
  *
  * A receipt answers repetitions until `expiresMs`. It may then *linger* until `untilMs`, only to prove that
- * the call has committed. Without `expiresMs`, it answers until `untilMs`.
+ * the call has committed. Without `expiresMs`, it answers until `untilMs`. `Once` says what a caller's
+ * `sinceMs` and `lingers` promise.
  */
 import { hash } from 'node:crypto';
 import { ReplyError } from '../../../core/errors.ts';

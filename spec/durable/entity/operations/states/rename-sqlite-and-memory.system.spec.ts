@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { entity, limiter, local, memory, type Storage, states } from '../../../../../src/index.ts';
 import { naming } from '../../../../support/messages.ts';
-import type { Nodes } from '../../../../support/nodes.ts';
+import { openNodes } from '../../../../support/nodes.ts';
 import { slowExcept } from '../../../../support/slow.ts';
 import { bankOf } from '../../../../tools/compose-cases.ts';
 import { SOON } from '../../../../tools/task-cases.ts';
@@ -15,11 +15,6 @@ function onDisk(): Storage {
   const folder = mkdtempSync(join(tmpdir(), 'beamish-rename-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   return local(folder);
-}
-
-async function openNodes(): Promise<Nodes> {
-  const nodes = await openNodes();
-  return nodes;
 }
 
 /** Returns the reason for each refused key, and checks that these keys were not written. */

@@ -1,7 +1,8 @@
 import { copyFileSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { afterAll, describe, expect, it } from 'vitest';
+import { afterAll, describe, expect, it, vi } from 'vitest';
+import { inspectionOf } from '../../../../../src/durable/storage/contract/abilities.ts';
 import { memory, sqlite, states } from '../../../../../src/index.ts';
 import { ADA, expectRepair, shop, statesCases } from './cases.ts';
 
@@ -16,6 +17,34 @@ function connect(file: string): { exec(sql: string): void; close(): void } {
 
 describe('sqlite()', () => {
   statesCases(() => sqlite(newFile()));
+
+  it('a repair during an outage fails, and keeps the sound key', async () => {
+    const storage = sqlite(newFile());
+    await states(await shop()).copy(storage);
+    const before = await states(storage).show('cart/ada');
+    const inspection = inspectionOf(storage)!;
+    const reader = inspection.reader();
+    const failFor =
+      (real) =>
+      (key, ...more) =>
+        key === 'cart/ada' && outages-- > 0 ? Promise.reject(new Error('I/O error')) : real(key, ...more);
+    let outages = 2;
+    vi.spyOn(inspection, 'reader').mockReturnValue(
+      Object.assign(reader, { head: failFor(reader.head.bind(reader)) }),
+    );
+    storage.open = failFor(storage.open.bind(storage));
+    await expect(states(storage).put('cart/ada', { items: [] }, { repair: true })).rejects.toThrow(
+      'I/O error',
+    );
+    vi.restoreAllMocks();
+    expect(await states(storage).show('cart/ada')).toEqual(before);
+  });
+
+  it('a path with a line break at its end names the same file as a clean one', async () => {
+    const file = newFile();
+    await states(sqlite(`${file}\n`)).put('cart/ada', { items: ['jam'] });
+    expect(readdirSync(dirname(file))).toContain('data.db');
+  });
 
   it('a damaged row is reported, and can be replaced or removed', () => {
     const file = newFile();

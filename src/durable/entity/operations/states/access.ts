@@ -314,9 +314,9 @@ export class Access {
   async open(key: string, discards: boolean): Promise<OpenKey> {
     const { state, ...opened } = await this.#open(key).catch(async (error: unknown) => {
       const discard = this.#inspection?.discard;
-      // If a second attempt reads the value, the storage has failed, and the value is sound.
-      if (!discards || discard === undefined || (await succeeds(this.look(key, 'lists', readLists))))
-        throw error;
+      if (!discards || discard === undefined) throw error;
+      // The storage may have failed, and the value be sound. Only a read that finds damage shows otherwise.
+      if (!(await this.look(key, 'lists', readLists).then(() => false, isDamage))) throw error;
       await discard(key);
       return await this.#open(key);
     });
@@ -375,12 +375,6 @@ export class Access {
 /** Whether an error of `look` means that the value is damaged, and not that the storage has failed. */
 export const isDamage = (error: unknown): boolean =>
   error instanceof DamagedError || (error as Error | undefined)?.cause instanceof DamagedError;
-
-const succeeds = (work: Promise<unknown>): Promise<boolean> =>
-  work.then(
-    () => true,
-    () => false,
-  );
 
 /** More would not be faster: `sqlite()` and `postgres()` write this many keys together. */
 const PARALLEL = 128;

@@ -55,6 +55,7 @@ import { sqliteAt } from './client.ts';
  *   rejects all calls of the storage that were made at the same time, because they share one transaction
  */
 export function sqlite(file: string, options: DiskOptions = {}): Storage {
-  const onDisk = onDiskAt('sqlite', resolve(checkPath('file', file, 'the path of a file')), options);
-  return withAbilities(sqliteAt({ file }), file === ':memory:' ? {} : { onDisk });
+  const path = checkPath('file', file, 'the path of a file');
+  const onDisk = onDiskAt('sqlite', resolve(path), options);
+  return withAbilities(sqliteAt({ file: path }), path === ':memory:' ? {} : { onDisk });
 }
