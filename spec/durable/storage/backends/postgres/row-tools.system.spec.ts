@@ -98,7 +98,8 @@ describe('rows in postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
     });
     await query(`DELETE FROM ${schema}.states WHERE key IN ('a', 'c'); TRUNCATE ${schema}.absent`);
     const batches = await Promise.all([storage, at(schema), at(schema)].map(sweepAll));
-    expect(Math.max(...batches)).toBeGreaterThan(2);
+    // Each sweep begins with a batch of blank rows. The hosts may take turns at the others.
+    expect(batches.reduce((sum, count) => sum + count - 1, 0)).toBeGreaterThan(1);
     await states(storage).remove('board/d');
     expect(await counts(schema)).toEqual(before);
     await expectBoards(storage);
