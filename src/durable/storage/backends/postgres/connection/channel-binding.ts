@@ -3,10 +3,13 @@
  * otherwise logs in as the server asks, even with a plain password. This file can go when `pg` insists.
  */
 import pg from 'pg';
+import { Diagnosed } from './failure.ts';
 
-/** `failure.ts` would add wrong advice for the words SASL, SSL, certificate, timeout and terminated. */
-const UNBOUND =
-  'channel_binding=require demands a login with SCRAM-SHA-256-PLUS, which the server does not offer. Give the role a SCRAM password, and use scram-sha-256 in pg_hba.conf, or remove the parameter';
+const unbound = (): Diagnosed =>
+  new Diagnosed(
+    'channel_binding=require demands a login with SCRAM-SHA-256-PLUS, which the server does not offer',
+    'Give the role a SCRAM password, and use scram-sha-256 in pg_hba.conf, or remove the parameter',
+  );
 
 function insist(connection: pg.Connection): void {
   const refuse = (): void => {
@@ -14,7 +17,7 @@ function insist(connection: pg.Connection): void {
     connection.removeAllListeners('readyForQuery');
     // The listeners of `pg` run after ours, and so can send nothing.
     connection.stream.destroy();
-    connection.emit('error', new Error(UNBOUND));
+    connection.emit('error', unbound());
   };
   connection
     .on('authenticationCleartextPassword', refuse)

@@ -7,7 +7,7 @@
  * abandoned.
  */
 import type { Pool, PoolClient } from 'pg';
-import { Failure, isOfPreparedStatement, Occupied, READ_ONLY, Unanswered } from './failure.ts';
+import { Diagnosed, Failure, isOfPreparedStatement, Occupied, READ_ONLY, Unanswered } from './failure.ts';
 import { mayLeaveSocket, tryLogin } from './login.ts';
 import { RoundTrip, type Row, type Statement, type TripOptions } from './statement.ts';
 
@@ -65,7 +65,9 @@ function run(client: PoolClient, statements: readonly Statement[], options: Trip
     // If somebody cancels the wait for a synchronous replica, the server only warns, and reports success.
     const notice = (message: { readonly routine?: string | undefined }): void => {
       if (message.routine === 'SyncRepWaitForLSN')
-        reject(new Error('the wait for the synchronous replica was canceled, so a failover may lose this'));
+        reject(
+          new Diagnosed('the wait for the synchronous replica was canceled, so a failover may lose this'),
+        );
     };
     const trip = new RoundTrip(statements, options, (error, rows) => {
       client.off('notice', notice);
@@ -208,7 +210,7 @@ export class Connections {
         isQueued ? 'free connection' : 'connection',
       );
       if (client.connection === undefined || (client as { pipeline?: boolean }).pipeline)
-        throw new Error('the Pool uses pg-native or the option pipeline. Pass the URL instead');
+        throw new Diagnosed('the Pool uses pg-native or the option pipeline', 'Pass the URL instead');
       // The app's query may take any time. On a new client, it is only the app's preparation.
       if (pool === this.#given && isReused && isBusy(client)) throw new Occupied();
       return client;

@@ -17,7 +17,7 @@ const UNREACHABLE = 'Check that the server runs and that this machine can reach 
 const POOL_IS_FULL =
   'Look for slow statements and for clients that are not released, or raise poolSize, or max of your Pool';
 
-/** What to do, by the code or the message of an error, also of our own errors. The first match counts. */
+/** What to do, by an error's code, or by its message, because `pg` gives no codes. The first match counts. */
 const ADVICE: readonly (readonly [RegExp, string])[] = [
   [
     /^28000 .*(no encryption|SSL off)/,
@@ -55,22 +55,33 @@ const ADVICE_IF_UNANSWERED = {
   blocked: 'The event loop was blocked meanwhile, or the OS process was paused. Look for synchronous work',
 } as const;
 
-/** The password function of the user's `Pool` has thrown. */
-export class PasswordFailure extends Error {}
+/** A failure that Beamish has found itself. It brings its advice, so `ADVICE` never sees its text. */
+export class Diagnosed extends Error {
+  readonly advice: string | undefined;
+
+  constructor(reason: string, advice?: string, options?: ErrorOptions) {
+    super(reason, options);
+    this.advice = advice;
+  }
+}
 
 /** The app has left a query or a transaction on the connection. Nothing of ours was committed there. */
-export class Occupied extends Error {
+export class Occupied extends Diagnosed {
   constructor() {
-    super('the app has left a client of its Pool in a query or a transaction');
+    super(
+      'the app has left a client of its Pool in a query or a transaction',
+      'End each transaction that you begin, or pass the URL instead',
+    );
   }
 }
 
 /** One of our own time limits has passed. */
-export class Unanswered extends Error {
+export class Unanswered extends Diagnosed {
   readonly what: keyof typeof ADVICE_IF_UNANSWERED;
 
   constructor(what: Unanswered['what'], timeoutMs: number) {
-    super(`no ${what === 'blocked' ? 'answer' : what} within ${Math.round(timeoutMs)} ms`);
+    const reason = `no ${what === 'blocked' ? 'answer' : what} within ${Math.round(timeoutMs)} ms`;
+    super(reason, ADVICE_IF_UNANSWERED[what]);
     this.what = what;
   }
 }
@@ -78,16 +89,13 @@ export class Unanswered extends Error {
 export class Failure extends Error {
   /** The SQLSTATE, if the server has refused the statement. Then nothing of it was committed. */
   readonly code: string | undefined;
-  /** The message without the place and the advice. */
-  readonly reason: string;
 
-  /** @param cause - an error, or the reason as a string */
+  /** @param cause - an error, or our own reason as a string */
   constructor(place: string, cause: unknown, code = refusalOf(cause), advice = adviceFor(cause, code)) {
     const reason = reasonOf(cause);
     super(`postgres() cannot use ${place}: ${reason}${advice === undefined ? '' : `. ${advice}`}`, { cause });
     // Without a code, `connections.ts` closes the connection, and `batcher.ts` does not split the batch.
     this.code = code;
-    this.reason = reason;
   }
 }
 
@@ -100,10 +108,9 @@ const reasonOf = (cause: unknown): string =>
   messageOf(cause instanceof AggregateError ? cause.errors[0] : cause);
 
 function adviceFor(cause: unknown, code: string | undefined): string | undefined {
-  if (cause instanceof Unanswered) return ADVICE_IF_UNANSWERED[cause.what];
-  if (cause instanceof PasswordFailure) return 'Check where that function gets the password';
-  if (cause instanceof Occupied) return 'End each transaction that you begin, or pass the URL instead';
-  const subject = `${code ?? fieldsOf(cause).code ?? ''} ${reasonOf(cause)}`;
+  if (cause instanceof Diagnosed) return cause.advice;
+  const theirText = typeof cause === 'string' ? '' : reasonOf(cause);
+  const subject = `${code ?? fieldsOf(cause).code ?? ''} ${theirText}`;
   return ADVICE.find(([pattern]) => pattern.test(subject))?.[1];
 }
 

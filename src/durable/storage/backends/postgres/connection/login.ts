@@ -5,7 +5,7 @@
  */
 import pg from 'pg';
 import { messageOf } from '../../../../../core/errors.ts';
-import { PasswordFailure } from './failure.ts';
+import { Diagnosed } from './failure.ts';
 
 const NETWORK_CALLS = ['connect', 'getaddrinfo'];
 
@@ -21,7 +21,8 @@ export async function tryLogin(config: pg.PoolConfig, timeoutMs: number): Promis
     try {
       return await (given as () => string)(...args);
     } catch (cause) {
-      throw new PasswordFailure(`the password function has failed: ${messageOf(cause)}`, { cause });
+      const reason = `the password function has failed: ${messageOf(cause)}`;
+      throw new Diagnosed(reason, 'Check where that function gets the password', { cause });
     }
   };
   const Client = (config.Client ?? pg.Client) as typeof pg.Client;
