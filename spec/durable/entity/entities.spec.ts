@@ -63,8 +63,7 @@ beforeEach(() => {
 });
 afterEach(() => cluster.dispose());
 
-const start = (names: readonly string[], options: SimNodeOptions = {}): Promise<Node[]> =>
-  startAll(cluster, names, { entities: [Room, Queue], ...options });
+const rooms = { entities: [Room, Queue] };
 
 const whereIs = (node: Node, key: string): Promise<string> => cluster.run(node.call(Room(key), 'where'));
 
@@ -74,7 +73,7 @@ async function keyOn(node: Node, wanted: string): Promise<string> {
 
 describe('an entity', () => {
   it('has one process per key, which all nodes can call', async () => {
-    const nodes = await start([A, B, C]);
+    const nodes = await startAll(cluster, [A, B, C], rooms);
     for (const [i, node] of nodes.entries())
       expect(await cluster.run(node.call(Room('42'), 'join', `m${i}`))).toBe(i + 1);
     const other = entityAt<typeof Room>('room', '42');
@@ -82,7 +81,7 @@ describe('an entity', () => {
   });
 
   it('can be called by nodes that do not host it', async () => {
-    await start([A, B]);
+    await startAll(cluster, [A, B], rooms);
     const caller = await cluster.start(C);
     expect(await cluster.run(caller.call(Room('1'), 'join', 'ada'))).toBe(1);
     caller.cast(Room('1'), 'join', 'bob');
@@ -92,7 +91,7 @@ describe('an entity', () => {
   });
 
   it('can be monitored by its key: the process that called monitor() gets a Down when the process of the key ends', async () => {
-    const [a] = await start([A, B]);
+    const [a] = await startAll(cluster, [A, B], rooms);
     for (const key of [await keyOn(a!, A), await keyOn(a!, B)]) {
       const down = a!.spawn(async (self) => {
         self.monitor(Room(key));
@@ -107,10 +106,10 @@ describe('an entity', () => {
   });
 
   it('runs its keys on all hosts, and a new host gets its share of the keys with their states', async () => {
-    const [a] = await start([A, B]);
+    const [a] = await startAll(cluster, [A, B], rooms);
     const keys = Array.from({ length: 40 }, (_, i) => `k${i}`);
     for (const key of keys) await cluster.run(a!.call(Room(key), 'join', 'ada'));
-    await start([C]);
+    await startAll(cluster, [C], rooms);
     await cluster.advance(5_000);
     const owners = await Promise.all(keys.map((key) => cluster.run(a!.call(Room(key), 'where'))));
     for (const name of [A, B, C]) expect(owners.filter((one) => one === name).length).toBeGreaterThan(5);
@@ -119,10 +118,10 @@ describe('an entity', () => {
 
   it('does not move the same keys each time a node joins', { tags: 'slow' }, async () => {
     const keys = Array.from({ length: 60 }, (_, i) => `k${i}`);
-    const [a] = await start([A, B]);
+    const [a] = await startAll(cluster, [A, B], rooms);
     const moved: string[][] = [];
     for (const name of [C, D]) {
-      const [joined] = await start([name]);
+      const [joined] = await startAll(cluster, [name], rooms);
       await cluster.advance(5_000);
       const owners = await Promise.all(keys.map((key) => whereIs(a!, key)));
       moved.push(keys.filter((_, i) => owners[i] === name));
@@ -133,7 +132,7 @@ describe('an entity', () => {
   });
 
   it('moves when its node stops with drain: no call fails, and calls stay in order', async () => {
-    const [a, b] = await start([A, B, C]);
+    const [a, b] = await startAll(cluster, [A, B, C], rooms);
     const key = await keyOn(a!, B);
     const calls = ['1', '2', '3'].map((what) => a!.call(Room(key), 'slow', 300, what));
     await cluster.advance(100);
@@ -159,11 +158,11 @@ describe('an entity', () => {
 
   it('moves with its state if its node stops with drain at the moment when another node joins', async () => {
     cluster = new SimCluster({ seed: 8, latencyMs: [1, 200] });
-    const [a, c] = await start([A, C]);
+    const [a, c] = await startAll(cluster, [A, C], rooms);
     await cluster.advance(15_000);
     const key = await keyOn(a!, C);
     await cluster.run(a!.call(Room(key), 'join', 'ada'));
-    await start([D]);
+    await startAll(cluster, [D], rooms);
     const startedMs = cluster.nowMs;
     await cluster.run(c!.stop({ drain: 20_000 }));
     expect(cluster.nowMs - startedMs).toBeLessThan(10_000);
@@ -174,7 +173,7 @@ describe('an entity', () => {
     const seeds = [1, 2, 3, 4, 5, 6, 7, 8];
     for (const seed of seeds) {
       cluster = new SimCluster({ seed, latencyMs: [1, 200] });
-      const [a] = await start([A, C]);
+      const [a] = await startAll(cluster, [A, C], rooms);
       const calls: Promise<unknown>[] = [];
       for (let i = 0; i < 60; i++) {
         calls.push(a!.call(Room(`k${i % 3}`), 'join', String(100 + i)));
@@ -190,7 +189,7 @@ describe('an entity', () => {
   });
 
   it('fails the running call and the queued calls when it crashes, and starts again with the next call', async () => {
-    const [a] = await start([A, B]);
+    const [a] = await startAll(cluster, [A, B], rooms);
     for (const host of [A, B]) {
       const key = await keyOn(a!, host);
       await cluster.run(a!.call(Room(key), 'join', 'ada'));
@@ -206,7 +205,7 @@ describe('an entity', () => {
   });
 
   it('answers calls of Erlang to its name on each host, whichever host runs the key', async () => {
-    const [a] = await start([A, B]);
+    const [a] = await startAll(cluster, [A, B], rooms);
     const key = await keyOn(a!, B);
     for (const name of [A, B]) {
       const request = tuple(key, tuple(atom('join'), 'ada'));
@@ -216,7 +215,7 @@ describe('an entity', () => {
   });
 
   it('cannot be called without a key, and the error says how to give one', async () => {
-    const [a] = await start([A]);
+    const [a] = await startAll(cluster, [A], rooms);
     await expect(a!.call(Room as never, 'join' as never)).rejects.toThrow(/Room\('42'\)|room\('/i);
     expect(() => Room('')).toThrow(OptionsError);
   });
@@ -230,7 +229,7 @@ describe('an entity', () => {
 
   it('waits up to 2 s for other nodes before it starts, and starts at once without discovery', async () => {
     const startsAfter = async (name: string, options: SimNodeOptions): Promise<number> => {
-      const [node] = await start([name], options);
+      const [node] = await startAll(cluster, [name], { ...rooms, ...options });
       const startedMs = cluster.nowMs;
       await cluster.run(node!.call(Room('1'), 'where'));
       cluster.crash(name, { silently: false });
@@ -242,7 +241,7 @@ describe('an entity', () => {
 
   it('is available within 2 s after one of its nodes was killed', async () => {
     for (const killed of [C, A]) {
-      const [a, b, c] = await start(killed === C ? [A, B, C] : [C]);
+      const [a, b, c] = await startAll(cluster, killed === C ? [A, B, C] : [C], rooms);
       const caller = killed === C ? a! : cluster.node(B);
       void [b, c];
       const key = await keyOn(caller, killed);
@@ -257,8 +256,8 @@ describe('an entity', () => {
 
   it('is available within 2 s even if the killed node was the port mapper of its machine', async () => {
     const [first, second, third] = ['a@m.sim', 'b@m.sim', 'c@m.sim'] as const;
-    await start([first]);
-    const [caller] = await start([second, third]);
+    await startAll(cluster, [first], rooms);
+    const [caller] = await startAll(cluster, [second, third], rooms);
     const key = await keyOn(caller!, first);
     cluster.crash(first, { silently: false });
     const startedMs = cluster.nowMs;
@@ -268,7 +267,7 @@ describe('an entity', () => {
   });
 
   it('is available within 15 s after one of its machines has lost its power or was suspended', async () => {
-    const [a] = await start([A, B, C, D], { netTickTime: 3_600_000 });
+    const [a] = await startAll(cluster, [A, B, C, D], { ...rooms, netTickTime: 3_600_000 });
     for (const fault of [() => cluster.crash(B), () => cluster.pause(C)]) {
       const lost = cluster.names().find((name) => name !== A && cluster.isRunning(name))!;
       const key = await keyOn(a!, lost);
@@ -292,7 +291,7 @@ describe('an entity with onPartition: stop', () => {
   );
 
   it('runs only in the part of a split cluster that has more than half of its hosts', async () => {
-    const [a, , c] = await start([A, B, C], { entities: [Ledger] });
+    const [a, , c] = await startAll(cluster, [A, B, C], { entities: [Ledger] });
     cluster.always(onlyInMajority(Ledger));
     const keys = Array.from({ length: 12 }, (_, i) => `k${i}`);
     const askAll = (node: Node): Promise<PromiseSettledResult<string>[]> =>
@@ -309,7 +308,7 @@ describe('an entity with onPartition: stop', () => {
 
 describe('a node that drains', () => {
   it('refuses calls to its actors while its entities move, and no group gets new members there', async () => {
-    const [a, b] = await start([A, B]);
+    const [a, b] = await startAll(cluster, [A, B], rooms);
     const Clerk = actor('clerk', () => ({ ask: () => 'served' }));
     const clerk = a!.spawn(Clerk, []);
     await cluster.advance(3_000);
@@ -347,7 +346,7 @@ describe('a node that drains', () => {
 
 describe('a singleton', () => {
   it('starts on one node without a call, and starts on another node when the first node is gone', async () => {
-    const [a] = await start([A, B, C]);
+    const [a] = await startAll(cluster, [A, B, C], rooms);
     await cluster.advance(2_000);
     expect(events).toEqual([expect.stringMatching(/^queue on/)]);
     const first = events[0]!.slice('queue on '.length);
@@ -391,7 +390,7 @@ describe('a saved entity', () => {
   const options = { entities: [Account] };
 
   it('continues after a crash from its last save', async () => {
-    const [a] = await start([A], options);
+    const [a] = await startAll(cluster, [A], options);
     expect(await cluster.run(a!.call(Account('x'), 'add', 5))).toBe(5);
     expect(await cluster.run(a!.call(Account('x'), 'add', 5, false))).toBe(10);
     await cluster.run(a!.call(Account('x'), 'crash')).catch(() => {});
@@ -399,17 +398,17 @@ describe('a saved entity', () => {
   });
 
   it('saves its state when the last node stops with drain', async () => {
-    const [a] = await start([A], options);
+    const [a] = await startAll(cluster, [A], options);
     expect(await cluster.run(a!.call(Account('w'), 'add', 5, false))).toBe(5);
     await cluster.run(a!.stop({ drain: 10_000 }));
     expect(events).toEqual(['w shutdown']);
-    await start([B], options);
+    await startAll(cluster, [B], options);
     expect(await cluster.run(cluster.node(B).call(Account('w'), 'add', 1))).toBe(6);
   });
 
   it('saves its state at every clean end of its node, as when it is idle', async () => {
     for (const [index, stop] of [{}, { drain: 0 }, { drain: 5_000 }, undefined].entries()) {
-      const [node] = await start([[A, B, C, D][index]!], options);
+      const [node] = await startAll(cluster, [[A, B, C, D][index]!], options);
       expect(await cluster.run(node!.call(Account('u'), 'add', 1, false))).toBe(index + 1);
       if (stop === undefined) await cluster.stopAll();
       else await cluster.run(node!.stop(stop));
@@ -429,20 +428,20 @@ describe('a saved entity', () => {
         return { add: (more: number) => (count += more) };
       };
       const Counter = entity('counter', setup, { storage: { ...states, open } });
-      const [a] = await start([A], { entities: [Counter] });
+      const [a] = await startAll(cluster, [A], { entities: [Counter] });
       // This key delays the stop, so that the other one gets ready meanwhile.
       await cluster.run(a!.call(Counter('running'), 'add', 1));
       const answer = a!.call(Counter('starting'), 'add', 1).catch(() => 0);
       await cluster.advance(10);
       await cluster.stop(A);
-      const [b] = await start([B], { entities: [Counter] });
+      const [b] = await startAll(cluster, [B], { entities: [Counter] });
       expect(await cluster.run(b!.call(Counter('starting'), 'add', 0))).toBe(await answer);
       expect(cluster.timeline.toString()).not.toContain('was not saved');
     });
 
   it('lets its node stop after 5 s, and the log names its key, if its storage or its method hangs', async () => {
     const hanging: Storage = { ...storage, save: () => new Promise(() => {}) };
-    const [node] = await start([A], { entities: [Account.with({ storage: hanging })] });
+    const [node] = await startAll(cluster, [A], { entities: [Account.with({ storage: hanging })] });
     for (const key of ['t1', 't2']) await cluster.run(node!.call(Account(key), 'add', 1, false));
     const startedMs = cluster.nowMs;
     await cluster.run(node!.stop(), { withinMs: 20_000 });
@@ -453,7 +452,7 @@ describe('a saved entity', () => {
   });
 
   it('stops when it is idle, continues with the next call, and can be removed', async () => {
-    const [a] = await start([A], options);
+    const [a] = await startAll(cluster, [A], options);
     expect(await cluster.run(a!.call(Account('y'), 'add', 5, false))).toBe(5);
     await cluster.advance(12_000);
     expect(events).toEqual(['y idle']);
@@ -464,7 +463,7 @@ describe('a saved entity', () => {
   });
 
   it('can be removed by the handler of its alarm', async () => {
-    const [a] = await start([A], options);
+    const [a] = await startAll(cluster, [A], options);
     await cluster.run(a!.call(Account('v'), 'later', 1_000, 'end'));
     await cluster.advance(2_000);
     expect(events).toEqual(['v end', 'v removed']);
@@ -472,19 +471,19 @@ describe('a saved entity', () => {
   });
 
   it('starts again for its alarm, even if all nodes have stopped and only another node has started since', async () => {
-    const [a] = await start([A, B], options);
+    const [a] = await startAll(cluster, [A, B], options);
     await cluster.run(a!.call(Account('z'), 'later', 60_000));
     await cluster.advance(20_000);
     expect(events).toEqual(['z idle']);
     await cluster.stopAll();
-    await start([C], options);
+    await startAll(cluster, [C], options);
     await cluster.advance(90_000);
     expect(events).toContain('z interest');
     expect(await cluster.run(cluster.node(C).call(Account('z'), 'add', 1))).toBe(1_001);
   });
 
   it('starts in time for its alarm if the storage has failed for some seconds before', async () => {
-    const [a] = await start([A], options);
+    const [a] = await startAll(cluster, [A], options);
     await cluster.run(a!.call(Account('u'), 'later', 30_000));
     await cluster.stopAll();
     let failures = 3;
@@ -493,7 +492,7 @@ describe('a saved entity', () => {
       if (failures >= 0) throw new Error('no connection');
       return storage.due(shard, until);
     };
-    await start([B], { entities: [Account.with({ storage: { ...storage, due } })] });
+    await startAll(cluster, [B], { entities: [Account.with({ storage: { ...storage, due } })] });
     await cluster.advance(40_000);
     expect(events).toContain('u interest');
   });
@@ -510,7 +509,7 @@ describe('entities that call each other', () => {
     ['before the timeout', 5_000],
     ['also without a timeout', Number.POSITIVE_INFINITY],
   ])('get an error that names both entities if they wait for each other, %s', async (_when, timeout) => {
-    const [a] = await start([A, B, C], { entities: [Pair] });
+    const [a] = await startAll(cluster, [A, B, C], { entities: [Pair] });
     const calls = [['x', 'y'] as const, ['y', 'x'] as const].map(([one, other]) =>
       a!.client(Pair(one), { timeout: 30_000 }).ask(other, timeout),
     );
@@ -525,7 +524,7 @@ describe('entities that call each other', () => {
       ask: async (to: string): Promise<unknown> =>
         await cluster.node(self.pid.node).call(other(to), 'ask', key, 0),
     }));
-    const [a] = await start([A, B, C], { entities: [Same] });
+    const [a] = await startAll(cluster, [A, B, C], { entities: [Same] });
     const keys = ['x', 'y', 'z'];
     const calls = keys.map((key, i) => a!.call(Same(key), 'ask', keys[(i + 1) % 3]!));
     const results = await cluster.run(Promise.allSettled(calls));
@@ -546,7 +545,7 @@ describe('entities that call each other', () => {
       },
       note: () => 'noted',
     }));
-    const [a] = await start([A], { entities: [Long] });
+    const [a] = await startAll(cluster, [A], { entities: [Long] });
     const work = a!.call(Long('x'), 'work');
     await cluster.advance(4_000);
     finish();
@@ -556,8 +555,8 @@ describe('entities that call each other', () => {
 });
 
 it("Erlang's process_info shows a waiting call without its key", async () => {
-  const [node] = await start([A], { entities: [Room], exports: { erlang: true } });
-  const [caller] = await start([B], { entities: [] });
+  const [node] = await startAll(cluster, [A], { entities: [Room], exports: { erlang: true } });
+  const [caller] = await startAll(cluster, [B], { entities: [] });
   await cluster.advance(3_000);
   const room = caller!.client(Room('k'));
   const calls = [room.slow(1_000, 'first'), room.join('ada')];
@@ -573,7 +572,7 @@ it('a call that waits while a handler receives a message keeps its method and ar
     wait: () => self.receive(() => false, { timeout: 100 }).catch(() => 'waited'),
     echo: (text: string) => text,
   }));
-  const [node] = await start([A], { entities: [Waiter] });
+  const [node] = await startAll(cluster, [A], { entities: [Waiter] });
   const waiter = node!.client(Waiter('k'));
   expect(await cluster.run(Promise.all([waiter.wait(), waiter.echo('hi')]))).toEqual(['waited', 'hi']);
 });

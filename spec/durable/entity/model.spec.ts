@@ -171,8 +171,9 @@ async function compare(cluster: SimCluster, all: Value<typeof steps>, plans: rea
   const models = plans.map((plan) => new Model(plan));
   const Cell = define(cluster, models);
   let nodes = 0;
-  const start = () => cluster.start(`n${++nodes}@n${nodes}.sim`, { entities: [Cell] });
-  let node = await start();
+  const nextName = () => `n${++nodes}@n${nodes}.sim`;
+  const host = { entities: [Cell] };
+  let node = await cluster.start(nextName(), host);
   let upMs = cluster.clock.wallMs();
 
   const call = async (model: Model, key: number, actions: Actions) => {
@@ -193,7 +194,7 @@ async function compare(cluster: SimCluster, all: Value<typeof steps>, plans: rea
     const old = node;
     if (step.do === 'wait') await cluster.advance(step.ms);
     else if (step.do === 'move') {
-      node = await start();
+      node = await cluster.start(nextName(), host);
       await cluster.run(node.joined());
     } else {
       // The model does not know what an interrupted handler has saved.
@@ -201,7 +202,7 @@ async function compare(cluster: SimCluster, all: Value<typeof steps>, plans: rea
       if (step.do === 'stop') await cluster.stop(node.name);
       else cluster.crash(node.name, { silently: false });
       await cluster.advance(step.downMs);
-      node = await start();
+      node = await cluster.start(nextName(), host);
       upMs = cluster.clock.wallMs();
     }
     const calls = models.flatMap((model, key) =>

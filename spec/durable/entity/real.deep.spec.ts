@@ -25,7 +25,7 @@ describe('entities on five programs', () => {
     caller = await nodes.start({ discovery });
   });
 
-  const start = async (name: string): Promise<Program> => {
+  const startProgram = async (name: string): Promise<Program> => {
     const ports = [gossipPort, nodes.epmdPort].map(String);
     const program = new Program([process.execPath, compiled('spec/durable/entity/member'), name, ...ports]);
     await program.until((lines) => lines.includes('joined'));
@@ -52,7 +52,7 @@ describe('entities on five programs', () => {
 
   it('lose no call and no state while each program is restarted under 1,000 calls a second', async () => {
     const names = Array.from({ length: HOSTS }, (_, i) => nodes.name(`host${i}`));
-    const programs = await Promise.all(names.map(start));
+    const programs = await Promise.all(names.map(startProgram));
     await shared(names);
 
     const KEYS = 1_000;
@@ -72,7 +72,7 @@ describe('entities on five programs', () => {
     }, 5);
     for (const [i, program] of programs.entries()) {
       expect(await program.end('SIGTERM')).toEqual([null, 'SIGTERM']);
-      programs[i] = await start(names[i]!);
+      programs[i] = await startProgram(names[i]!);
     }
     clearInterval(timer);
     await Promise.all(running);
@@ -89,7 +89,7 @@ describe('entities on five programs', () => {
   it('answer for all of 100,000 keys after one of the programs was killed', async () => {
     const KEYS = 100_000;
     const names = Array.from({ length: HOSTS }, (_, i) => nodes.name(`host${i}`));
-    const programs = await Promise.all(names.map(start));
+    const programs = await Promise.all(names.map(startProgram));
     await shared(names);
     await callAll(KEYS, (key) => caller.client(counterAt(key), PATIENT).add());
     await programs[0]!.end('SIGKILL');

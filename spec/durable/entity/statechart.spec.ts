@@ -94,8 +94,6 @@ beforeEach(() => {
 
 type Order = ReturnType<typeof orders>;
 
-const start = (Order: Order, ...names: string[]) => startAll(cluster, names, { entities: [Order] });
-
 const stateOf = async (node: Node, Order: Order, key: string): Promise<unknown> =>
   (await cluster.run(node.call(Order(key), 'snapshot'))).value;
 
@@ -123,7 +121,7 @@ describe('a statechart as an entity', () => {
     ['with storage', memory()],
   ])('moves with its context, its children and the rest of its delays, %s', async (_, storage) => {
     const Order = orders(storage);
-    const [a, b] = await start(Order, A, B);
+    const [a, b] = await startAll(cluster, [A, B], { entities: [Order] });
     const key = await keyOn(a!, Order, B);
     await cluster.advance(5 * MINUTE);
     await cluster.run(b!.stop({ drain: 1_000 }));
@@ -144,7 +142,7 @@ describe('a statechart as an entity', () => {
 
   it('saves each transition, so that a crash loses nothing, and starts again when its next delay ends', async () => {
     const Order = orders(memory());
-    const [a, b] = await start(Order, A, B);
+    const [a, b] = await startAll(cluster, [A, B], { entities: [Order] });
     const key = await keyOn(a!, Order, B);
     a!.send(Order(key), { type: 'add', item: 'milk' });
     await cluster.advance(100);
@@ -159,7 +157,7 @@ describe('a statechart as an entity', () => {
 
   it('has no process while it is idle, and starts again when its delay ends', async () => {
     const Order = orders(memory(), 10_000);
-    const [a] = await start(Order, A);
+    const [a] = await startAll(cluster, [A], { entities: [Order] });
     const idle = processes(A);
     await send(a!, Order, '7', { type: 'add', item: 'tea' });
     expect(processes(A)).toBe(idle + 1);
@@ -175,11 +173,11 @@ describe('a statechart as an entity', () => {
 
   it('first handles a delay that ended while no node was running, and then the next event', async () => {
     const Order = orders(memory());
-    const [a] = await start(Order, A);
+    const [a] = await startAll(cluster, [A], { entities: [Order] });
     await send(a!, Order, '7', { type: 'add', item: 'tea' });
     await cluster.stopAll();
     await cluster.advance(31 * MINUTE);
-    const [b] = await start(Order, B);
+    const [b] = await startAll(cluster, [B], { entities: [Order] });
     await send(b!, Order, '7', { type: 'pay' });
     expect(await stateOf(b!, Order, '7')).toBe('cancelled');
     expect(events).toEqual(['reminded 7']);
@@ -187,7 +185,7 @@ describe('a statechart as an entity', () => {
 
   it('starts an invoked promise again on another node without a call, and keeps its process until the promise resolves', async () => {
     const Order = orders(memory(), 10_000);
-    const [a, b] = await start(Order, A, B);
+    const [a, b] = await startAll(cluster, [A, B], { entities: [Order] });
     const key = await keyOn(a!, Order, B);
     await send(a!, Order, key, { type: 'pay' });
     await cluster.advance(60_000);
@@ -203,7 +201,7 @@ describe('a statechart as an entity', () => {
 
   it('answers with its last state after it is done, and ignores events, also after a restart', async () => {
     const Order = orders(memory(), 10_000);
-    const [a] = await start(Order, A);
+    const [a] = await startAll(cluster, [A], { entities: [Order] });
     const idle = processes(A);
     await send(a!, Order, '7', { type: 'add', item: 'tea' });
     await send(a!, Order, '7', { type: 'pay' });
@@ -214,7 +212,7 @@ describe('a statechart as an entity', () => {
     await send(a!, Order, '7', { type: 'add', item: 'milk' });
     expect(await cluster.run(a!.call(Order('7'), 'snapshot'))).toMatchObject(done);
     await cluster.stopAll();
-    const [b] = await start(Order, B);
+    const [b] = await startAll(cluster, [B], { entities: [Order] });
     await send(b!, Order, '7', { type: 'pay' });
     expect(await cluster.run(b!.call(Order('7'), 'snapshot'))).toMatchObject(done);
     expect(events).toEqual(['shipping']);
@@ -225,10 +223,10 @@ describe('a statechart as an entity', () => {
     ['global', true],
   ])('sends a delayed event to a %s name, also after a move', async (_, everywhere) => {
     const Order = orders(memory());
-    const [a] = await start(Order, A);
+    const [a] = await startAll(cluster, [A], { entities: [Order] });
     await send(a!, Order, '7', { type: 'notify', everywhere });
     await cluster.stopAll();
-    const [b] = await start(Order, B);
+    const [b] = await startAll(cluster, [B], { entities: [Order] });
     const clerk = b!.spawn(
       async (self) => {
         events.push(`clerk got ${(await self.receive<{ type: string }>()).type}`);
@@ -245,7 +243,7 @@ describe('a statechart as an entity', () => {
 
   it('can be watched from any node until it is done, even if it moves or its node crashes', async () => {
     const Order = orders(memory(), 10_000);
-    const [a, b] = await start(Order, A, B, C);
+    const [a, b] = await startAll(cluster, [A, B, C], { entities: [Order] });
     const key = await keyOn(a!, Order, B);
     const seen: string[] = [];
     const watched = (async () => {
@@ -271,7 +269,7 @@ describe('a statechart as an entity', () => {
 
   it('is not idle while it is watched, and its watcher holds up no drain', async () => {
     const Order = orders(memory(), 10_000);
-    const [a] = await start(Order, A);
+    const [a] = await startAll(cluster, [A], { entities: [Order] });
     const idle = processes(A);
     const watching = a!.watch(Order('7'));
     await cluster.run(watching.next());
@@ -294,7 +292,7 @@ describe('a statechart as an entity', () => {
   it('ends the iteration of a watcher with the error, when its next process cannot start', async () => {
     const storage = memory();
     const Order = orders(storage);
-    const [a, b] = await start(Order, A, B);
+    const [a, b] = await startAll(cluster, [A, B], { entities: [Order] });
     const key = await keyOn(a!, Order, B);
     const watching = a!.watch(Order(key));
     await cluster.run(watching.next());
@@ -306,7 +304,7 @@ describe('a statechart as an entity', () => {
 
   it('lets a watcher leave a frozen host as soon as the key has failed over', async () => {
     const Order = orders(memory());
-    const [a] = await start(Order, A, B, C);
+    const [a] = await startAll(cluster, [A, B, C], { entities: [Order] });
     const key = await keyOn(a!, Order, B);
     const seen: string[] = [];
     const watched = (async () => {
@@ -330,7 +328,7 @@ describe('a statechart as an entity', () => {
 
   it('ends the iteration of a watcher with the error, when the machine fails', async () => {
     const Order = orders(memory());
-    const [a, b] = await start(Order, A, B);
+    const [a, b] = await startAll(cluster, [A, B], { entities: [Order] });
     const watching = b!.watch(Order('7'));
     expect((await cluster.run(watching.next())).value).toMatchObject({ value: 'open' });
     const next = watching.next();
@@ -371,7 +369,7 @@ describe('a statechart as an entity', () => {
         return storage.save(...args);
       },
     });
-    const [a] = await start(Order, A);
+    const [a] = await startAll(cluster, [A], { entities: [Order] });
     await send(a!, Order, '7', { type: 'add', item: 'tea' });
     expect(events).toEqual(['saved', 'saved']);
     a!.send(Order('7'), { type: 'unknown' });

@@ -171,10 +171,10 @@ it('a message that waits for an owner and cannot be sent harms no other message'
 });
 
 describe.each(['without a storage', 'with a storage'])('a method that removes its key, %s', (how) => {
-  const start = () => cluster.start(A, { entities: [how === 'with a storage' ? StoredCell() : Cell] });
+  const host = () => ({ entities: [how === 'with a storage' ? StoredCell() : Cell] });
 
   it('can save a new state, and set an alarm', async () => {
-    const a = await start();
+    const a = await cluster.start(A, host());
     await cluster.run(a.call(Cell('x'), 'set', 1));
     await cluster.run(a.call(Cell('x'), 'reopen', 2));
     expect(await cluster.run(a.call(Cell('x'), 'read'))).toBe(2);
@@ -184,7 +184,7 @@ describe.each(['without a storage', 'with a storage'])('a method that removes it
   });
 
   it('can remove it twice, while other calls wait for a new process', async () => {
-    const a = await start();
+    const a = await cluster.start(A, host());
     await cluster.run(a.call(Cell('x'), 'set', 1));
     const calls = [a.call(Cell('x'), 'removeTwice'), a.call(Cell('x'), 'read')];
     expect(await cluster.run(Promise.all(calls))).toEqual([undefined, 'nothing']);

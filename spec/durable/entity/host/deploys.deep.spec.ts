@@ -22,7 +22,7 @@ async function deployUnderLoad(count: number, storage: object) {
   const nodes = await Nodes.open();
   const client = await nodes.start();
   const programs: Program[] = [];
-  const start = async (others: readonly string[]) => {
+  const startProgram = async (others: readonly string[]) => {
     const name = nodes.name('host');
     const options = {
       name,
@@ -39,8 +39,8 @@ async function deployUnderLoad(count: number, storage: object) {
     await program.until((lines) => lines.includes('started'));
     return { name, program };
   };
-  const hosts: Awaited<ReturnType<typeof start>>[] = [];
-  const addHost = async () => hosts.push(await start(hosts.map(({ name }) => name)));
+  const hosts: Awaited<ReturnType<typeof startProgram>>[] = [];
+  const addHost = async () => hosts.push(await startProgram(hosts.map(({ name }) => name)));
   while (hosts.length < count) await addHost();
 
   const [calls, failures] = [[] as Promise<unknown>[], [] as string[]];

@@ -13,10 +13,10 @@ describe.each(['state', 'a query'])('as %s shows', (reader) => {
     await using cluster = new SimCluster({ seed: 1 });
     const storage = memory();
     const Card = entity('card', { state, version: 2, upgrade }, (self) => ({ read: () => self.state }));
-    const start = (name: string) => cluster.start(name, { entities: [Card], storage });
-    await cluster.run((await start('a@a.sim')).stop());
+    const host = { entities: [Card], storage };
+    await cluster.run((await cluster.start('a@a.sim', host)).stop());
     await states(storage).put('card/ada', stored, { version: 1 });
-    const node = await start('b@b.sim');
+    const node = await cluster.start('b@b.sim', host);
     const [found] = reader === 'a query' ? await cluster.run(node.entityStates(Card)).catch(() => []) : [];
     if (found !== undefined) return found.state;
     return await cluster.run(node.client(Card('ada')).read()).catch(async (error: Error) => {

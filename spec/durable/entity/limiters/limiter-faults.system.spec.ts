@@ -29,17 +29,16 @@ async function world(body: Any, { limits = [One], more = [], storage = memory() 
     log: warningsTo(write),
   };
   const stored = memory();
-  const startLimits = (entities: Any, own = stored) =>
-    cluster.start(LIMITS, { ...shared, entities, storage: own });
+  const limitsHost = (entities: Any, own = stored) => ({ ...shared, entities, storage: own });
   await cluster.start(JOBS, { ...shared, entities: [Job, ...more], storage });
-  await startLimits(limits);
+  await cluster.start(LIMITS, limitsHost(limits));
   await cluster.advance(3_000);
   const call = async (method: string, key = '1', thenMs = 0) => {
     const answer = await cluster.run((cluster.node(JOBS).client(Job(key)) as Any)[method]());
     await cluster.advance(thenMs);
     return answer;
   };
-  return { cluster, log, call, startLimits, [Symbol.asyncDispose]: () => cluster.dispose() };
+  return { cluster, log, call, limitsHost, [Symbol.asyncDispose]: () => cluster.dispose() };
 }
 
 it('after cancel(), no waiting step begins', async () => {
@@ -164,7 +163,7 @@ it('a shorter period counts at once', async () => {
   });
   await w.call('start', '0', 1_000);
   await w.cluster.stop(LIMITS);
-  await w.startLimits(withPeriod(1_000));
+  await w.cluster.start(LIMITS, w.limitsHost(withPeriod(1_000)));
   await w.cluster.advance(5_000);
   for (const key of '123456') await w.call('start', key);
   await w.cluster.advance(10_000);
@@ -184,7 +183,7 @@ it('waiters ask again if the limiter has lost its queue, and otherwise keep thei
   await w.cluster.advance(105 * 60_000);
   expect(order).toEqual([0, 1, 2]);
   w.cluster.crash(LIMITS);
-  await w.startLimits([Slow], memory());
+  await w.cluster.start(LIMITS, w.limitsHost([Slow], memory()));
   await w.cluster.advance(20 * 60_000);
   expect(order).toEqual([0, 1, 2, 3]);
 });
@@ -195,7 +194,7 @@ it('a retry lets a waiter ask at once if the limiter has lost its queue', async 
   await using w = await world(({ step }: Any) => step('work', () => count++, options), { limits: [Slow] });
   for (const key of '01') await w.call('start', key, 1_000);
   w.cluster.crash(LIMITS);
-  await w.startLimits([Slow], memory());
+  await w.cluster.start(LIMITS, w.limitsHost([Slow], memory()));
   await w.cluster.advance(60_000);
   expect(count).toBe(1);
   await w.cluster.run(

@@ -46,11 +46,15 @@ async function world(limiters: Any[], body?: Any) {
       };
     });
   const [Job, Other] = [define('job'), define('other')];
-  const start = (name: string, entities: Any[], own = storage) =>
-    cluster.start(name, { entities, storage: own, discovery: hosts([JOBS, OTHER, LIMITS]), log });
-  await start(JOBS, [Job]);
-  await start(OTHER, [Other]);
-  await start(LIMITS, limiters);
+  const hostOf = (entities: Any[], own = storage) => ({
+    entities,
+    storage: own,
+    discovery: hosts([JOBS, OTHER, LIMITS]),
+    log,
+  });
+  await cluster.start(JOBS, hostOf([Job]));
+  await cluster.start(OTHER, hostOf([Other]));
+  await cluster.start(LIMITS, hostOf(limiters));
   await cluster.advance(3 * SECOND);
   const call = (key: string, method: string, ...args: unknown[]): Promise<Any> =>
     cluster.run((cluster.node(OTHER).client((key === 'other' ? Other : Job)(key)) as Any)[method](...args));
@@ -62,7 +66,7 @@ async function world(limiters: Any[], body?: Any) {
     },
     async deploy(name: string, entities: Any[], own = storage) {
       await cluster.stop(name);
-      await start(name, entities, own);
+      await cluster.start(name, hostOf(entities, own));
     },
     read: (name: string, key: string): Promise<Any> =>
       cluster.run(

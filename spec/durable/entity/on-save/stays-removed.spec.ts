@@ -56,7 +56,7 @@ function customer(erase: Code, options: EntityOptions, setup?: (self: Self, save
 }
 type Customer = ReturnType<typeof customer>;
 
-async function started(Customer: Customer) {
+async function nodeWithAda(Customer: Customer) {
   const node = await cluster.start(A, { entities: [Customer] });
   const ada = node.client(Customer('ada'));
   await cluster.run(ada.set('4111'));
@@ -102,7 +102,7 @@ const REMOVES: Record<string, Code> = {
 describe.each(Object.entries(REMOVES))('after %s', (_, erase) => {
   it('the key stays removed', async () => {
     const Customer = customer(erase, { storage: slow() });
-    const { node, ada } = await started(Customer);
+    const { node, ada } = await nodeWithAda(Customer);
     await cluster.run(ada.erase());
     await expectRemoved(node, Customer);
   });
@@ -111,7 +111,7 @@ describe.each(Object.entries(REMOVES))('after %s', (_, erase) => {
     ['a storage', () => ({ storage: slow() })],
     ['no storage', () => ({})],
   ])('a waiting call sees a new key, with %s', async (_, options) => {
-    const { ada } = await started(customer(erase, options()));
+    const { ada } = await nodeWithAda(customer(erase, options()));
     expect(await cluster.run(Promise.all([ada.erase(), ada.card()]))).toEqual([undefined, 'nothing']);
   });
 });
@@ -124,7 +124,7 @@ it.each<[string, Code]>([
   ['saves during the removal', (self) => Promise.all([self.remove(), sleep(1).then(() => self.save())])],
   ['sets an alarm', (self) => Promise.all([self.remove(), self.alarm({ in: 60_000 })])],
 ])('the key exists again if the removing handler %s', async (_, erase) => {
-  const { ada } = await started(customer(erase, { storage: slow() }));
+  const { ada } = await nodeWithAda(customer(erase, { storage: slow() }));
   expect(await cluster.run(Promise.all([ada.erase(), ada.card()]))).toEqual([undefined, '4111']);
   const node = await cluster.restart(A);
   expect(await cluster.run(node.call(customer(erase, {})('ada'), 'card'))).toBe('4111');
@@ -171,7 +171,7 @@ describe('while the removing handler does slow work', () => {
       (self, saved) => saved === 'nothing' && autosaves(self),
     );
   const keysAfter = async (Customer: Customer) => {
-    const { node, ada } = await started(Customer);
+    const { node, ada } = await nodeWithAda(Customer);
     await cluster.run(ada.erase());
     await cluster.advance(5_000);
     return cluster.run(node.entityKeys(Customer));
@@ -219,7 +219,7 @@ describe('while the removing handler does slow work', () => {
       await sleep(100);
       await self.save();
     };
-    const { node } = await started(customer(erase, { storage: slow() }));
+    const { node } = await nodeWithAda(customer(erase, { storage: slow() }));
     const ada = node.client(customer(erase, {})('ada'), { timeout: 500 });
     expect(await cluster.run(ada.erase().then(() => ada.card()))).toBe('4111');
   });
@@ -299,7 +299,7 @@ describe('a key stays removed', () => {
     const saves = (self: Self, saved: string) =>
       void (saved === 'nothing' && new Promise((resolve) => (wake = resolve)).then(() => self.save()));
     const Customer = customer((self) => self.remove().then(wake), { storage: slow() }, saves);
-    const { node, ada } = await started(Customer);
+    const { node, ada } = await nodeWithAda(Customer);
     await cluster.run(ada.erase());
     await expectRemoved(node, Customer);
   });
@@ -326,21 +326,21 @@ describe('a key stays removed', () => {
     ],
   ])('if %s', async (_, erase) => {
     const Customer = customer(erase, { storage: slow() });
-    const { node, ada } = await started(Customer);
+    const { node, ada } = await nodeWithAda(Customer);
     await cluster.run(Promise.allSettled([ada.erase()]));
     await expectRemoved(node, Customer);
   });
 
   it('if its setup removes it, and onStop saves', async () => {
     const setup = (self: Self, saved: string) => saved === '4111' && inStop(self, () => self.save());
-    const { ada } = await started(customer(() => {}, { storage: slow() }, setup));
+    const { ada } = await nodeWithAda(customer(() => {}, { storage: slow() }, setup));
     await cluster.advance(5_000);
     expect(await cluster.run(ada.card())).toBe('nothing');
   });
 
   it('if a generator saves in its finally', async () => {
     const Customer = customer((self) => self.remove(), { storage: slow() });
-    const { node, ada } = await started(Customer);
+    const { node, ada } = await nodeWithAda(Customer);
     await cluster.run(ada.follow()[Symbol.asyncIterator]().next());
     await cluster.run(ada.erase());
     await expectRemoved(node, Customer);
@@ -348,7 +348,7 @@ describe('a key stays removed', () => {
 
   it('if its node stops during the removal', async () => {
     const Customer = customer((self) => void inStop(self, () => self.save()), { storage: slow() });
-    await cluster.run((await started(Customer)).ada.erase());
+    await cluster.run((await nodeWithAda(Customer)).ada.erase());
     await cluster.stop(A);
     await expectRemoved(await cluster.start(B, { entities: [Customer] }), Customer);
   });
@@ -359,7 +359,7 @@ describe('a key stays removed', () => {
       { idleTimeout: 60_000 },
       (self) => self.onStop(() => self.remove()),
     );
-    const { node } = await started(Customer);
+    const { node } = await nodeWithAda(Customer);
     const b = await cluster.start(B, { entities: [Customer] });
     await cluster.run(b.joined());
     await cluster.run(node.stop({ drain: 10_000 }));
@@ -371,7 +371,7 @@ describe('a key stays removed', () => {
       storage: slow(),
       idleTimeout: 4_000,
     });
-    const { node, ada } = await started(Customer);
+    const { node, ada } = await nodeWithAda(Customer);
     const erased = ada.erase();
     const b = await cluster.start(B, { entities: [Customer] });
     await cluster.run(b.joined());
@@ -394,7 +394,7 @@ describe('a key stays removed', () => {
       { storage: { ...states, due } },
       (self, saved) => (saved === 'nothing' ? self.alarm({ in: 30_000 }) : undefined),
     );
-    await started(Customer);
+    await nodeWithAda(Customer);
     isNamed = false;
     const node = await cluster.restart(A);
     await cluster.until(() => isNamed, { withinMs: 10_000 });
@@ -425,7 +425,7 @@ describe('a key stays removed', () => {
 
 it('a key whose removal fails keeps its state, and saves again', async () => {
   const storage = { ...slow(), remove: () => sleep(WRITE_MS).then(() => Promise.reject(new Error('down'))) };
-  const { ada } = await started(customer((self) => self.remove().catch(() => {}), { storage }));
+  const { ada } = await nodeWithAda(customer((self) => self.remove().catch(() => {}), { storage }));
   expect(await cluster.run(Promise.all([ada.erase(), ada.card()]))).toEqual([undefined, '4111']);
   await cluster.run(ada.set('5500'));
   await cluster.advance(5_000);

@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest';
 import { type EntitySelf, entity, entityAt, memory, type Node, singleton } from '../../../../src/index.ts';
-import type { SimNodeOptions } from '../../../../src/testing/index.ts';
 import { naming } from '../../../support/messages.ts';
 import { startAll, useCluster } from '../../../support/simulated.ts';
 
@@ -37,11 +36,10 @@ const Queue = singleton('queue', () => ({ length: () => 0 }));
 const [A, B, C, D] = ['a@a.sim', 'b@b.sim', 'c@c.sim', 'd@d.sim'] as const;
 const cluster = useCluster({ seed: 3 });
 
-const start = (names: readonly string[], options: SimNodeOptions = {}): Promise<Node[]> =>
-  startAll(cluster, names, { entities: [Room, Ledger, Note, Queue], ...options });
+const host = { entities: [Room, Ledger, Note, Queue] };
 
 async function connected(): Promise<readonly [Node, Node, Node]> {
-  const nodes = await start([A, B, C]);
+  const nodes = await startAll(cluster, [A, B, C], host);
   await cluster.advance(5_000);
   return nodes as unknown as readonly [Node, Node, Node];
 }
@@ -141,7 +139,7 @@ it('a node counts the keys that have moved and the calls that it has sent again'
   const callAll = (): Promise<unknown> =>
     cluster.run(Promise.all(keys.map((key) => a.call(Note(key), 'read'))));
   await callAll();
-  await start([D]);
+  await startAll(cluster, [D], host);
   // The new node gets its share of the keys, while the other nodes still send calls to the old owners.
   for (let i = 0; i < 50; i++) {
     await callAll();
@@ -159,7 +157,7 @@ describe('the latest moves', () => {
     const [a] = await connected();
     await cluster.run(a.call(Note('42'), 'read'));
     expect(logged('(groups of keys) moved')).toEqual([]);
-    await start([D], { entities: [Note] });
+    await startAll(cluster, [D], { entities: [Note] });
     await cluster.advance(10_000);
     const { moves, hosted } = cluster.node(D)!.inspect().entities;
     expect(moves.map(({ from }) => from).sort()).toEqual([A, B, C]);

@@ -6,6 +6,7 @@ import { converged, SimCluster } from '../../../../src/testing/index.ts';
 import { names } from '../../../properties/common.ts';
 import { naming } from '../../../support/messages.ts';
 import { variants } from '../../../support/seeds.ts';
+import { startAll, startEach } from '../../../support/simulated.ts';
 import { slowExcept } from '../../../support/slow.ts';
 
 const [A, B, C, D] = names(4) as [string, string, string, string];
@@ -36,8 +37,7 @@ function world(members: number, seed = 1) {
     { onPartition: 'stop', members },
   );
   const Plain = entity('plain', (self) => ({ where: () => self.node }));
-  const start = (name: string) =>
-    cluster.start(name, { entities: [Lock, Plain], discovery: hosts(names(members)) });
+  const host = () => ({ entities: [Lock, Plain], discovery: hosts(names(members)) });
   const failed: unknown[] = [];
   /** All nodes call all keys. */
   const work = async (ms: number, gapMs = 200) => {
@@ -58,24 +58,24 @@ function world(members: number, seed = 1) {
     return cluster.nowMs - startMs;
   };
   const settle = async (all: readonly string[]) => {
-    await Promise.all(all.map(start));
+    await startAll(cluster, all, host);
     await cluster.until(converged, { withinMs: 30_000 });
     await cluster.advance(20_000);
     await answerMs(all[0]!);
   };
-  return { Lock, Plain, overlaps, stops, failed, start, work, answerMs, settle };
+  return { Lock, Plain, overlaps, stops, failed, host, work, answerMs, settle };
 }
 
 describe('no key runs twice', () => {
   slowExcept(it, 0, 2).each(variants([9_000, 9_400, 9_800, 10_200, 10_600, 11_000, 11_400], 2))(
     'if a third node joins two coordinators that were split for %i ms',
     async (splitMs) => {
-      const { overlaps, start, work, settle, answerMs } = world(3, splitMs);
+      const { overlaps, host, work, settle, answerMs } = world(3, splitMs);
       await settle([A, B]);
       cluster.partition(A, B);
       await cluster.advance(splitMs);
       cluster.heal();
-      await start(C);
+      await cluster.start(C, host());
       await work(3_000, 100);
       expect(overlaps).toEqual([]);
       await answerMs(C);
@@ -113,9 +113,9 @@ describe('no key runs twice', () => {
   });
 
   it('if a node takes shards, and its answer is lost', async () => {
-    const { Lock, overlaps, start, settle } = world(3);
+    const { Lock, overlaps, host, settle } = world(3);
     await settle([A, B]);
-    await start(C);
+    await cluster.start(C, host());
     const of = (name: string) => runtimeOf(cluster.node(name)).entities.hosted('lock')!.holdings;
     const hasTaken = () => [...of(B).giving.keys()].some((shard) => of(C).owned.has(shard));
     await cluster.until(hasTaken, { withinMs: 10_000 });
@@ -154,9 +154,9 @@ describe('a quorum makes nobody wait', () => {
     [5, 3],
     [5, 4],
   ])('at the start, with %i members of which %i run', async (members, count) => {
-    const { Plain, start, answerMs } = world(members);
+    const { Plain, host, answerMs } = world(members);
     // The node with the smallest name comes last, so the coordinator changes.
-    for (const name of names(count).reverse()) await start(name);
+    await startEach(cluster, names(count).reverse(), host);
     const [plainMs, lockMs] = await Promise.all([answerMs(A, Plain), answerMs(A)]);
     expect(lockMs).toBeLessThan(plainMs + 1_000);
   });
@@ -186,7 +186,7 @@ describe('a quorum makes nobody wait', () => {
     [3, 3],
     [5, 4],
   ])('in a rolling deploy, with %i members of which %i run', async (members, count) => {
-    const { Lock, settle, start, stops, overlaps } = world(members);
+    const { Lock, settle, host, stops, overlaps } = world(members);
     await settle(names(count));
     const client = await cluster.start('z@z.sim', { discovery: hosts(names(count)) });
     await cluster.until(converged, { withinMs: 30_000 });
@@ -204,7 +204,7 @@ describe('a quorum makes nobody wait', () => {
     for (const name of names(count)) {
       await during(cluster.node(name).stop({ drain: 20_000 }));
       cluster.crash(name, { silently: false });
-      await during(start(name));
+      await during(cluster.start(name, host()));
       await during(new Promise<void>((resolve) => cluster.clock.setTimeout(resolve, 2_000)));
     }
     expect(slowestMs).toBeLessThan(1_000);

@@ -21,7 +21,7 @@ function run(seed: number): number {
   const flips = pick([0.01, 0.03, 0.1]);
   let nowMs = 0;
   let ids = 0;
-  const start = (name: string) => {
+  const newHost = (name: string) => {
     const holdings = new Holdings({ shards: 1, version: 1, members: names.length });
     // Clocks differ by up to a tenth.
     const rate = pick([0.955, 1, 1.045]);
@@ -37,8 +37,8 @@ function run(seed: number): number {
       asked: undefined as { readonly report: Report; readonly atMs: number } | undefined,
     };
   };
-  const hosts = new Map(names.map((name) => [name, start(name)]));
-  type Host = ReturnType<typeof start>;
+  const hosts = new Map(names.map((name) => [name, newHost(name)]));
+  type Host = ReturnType<typeof newHost>;
   let messages: { readonly atMs: number; readonly deliver: () => void }[] = [];
   const send = (deliver: () => void) =>
     messages.push({ atMs: nowMs + (random.chance(0.05) ? random.between(0, 6_000) : 0), deliver });
@@ -102,7 +102,7 @@ function run(seed: number): number {
       const { name, creation } = hosts.get(pick(names))!;
       for (const { voter, clock } of hosts.values())
         if (random.chance(0.5)) voter.hasEnded(name, creation, clock());
-      hosts.set(name, start(name));
+      hosts.set(name, newHost(name));
     }
     const due = messages.filter(({ atMs }) => atMs <= nowMs);
     messages = messages.filter(({ atMs }) => atMs > nowMs);

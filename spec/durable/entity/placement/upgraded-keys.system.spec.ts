@@ -16,29 +16,28 @@ async function upgraded(cluster: SimCluster) {
       (self) => ({ add: () => ++self.state.count }),
     );
   const Counter = counter(2);
-  const start = (name: string, version: number) =>
-    cluster.start(name, { entities: [counter(version)], discovery: hosts([...NAMES]) });
+  const hostAt = (version: number) => ({ entities: [counter(version)], discovery: hosts([...NAMES]) });
   const addAll = (node: Node) =>
     cluster.run(
       Promise.all(KEYS.map((key) => node.call(Counter(key), 'add').catch((error) => error.message))),
     );
   cluster.always(oneProcessPerKey(Counter));
-  expect(await addAll(await start(NEW, 2))).toEqual(KEYS.map(() => 1));
-  const old = await start(OLD, 1);
+  expect(await addAll(await cluster.start(NEW, hostAt(2)))).toEqual(KEYS.map(() => 1));
+  const old = await cluster.start(OLD, hostAt(1));
   await cluster.advance(5_000);
-  return { old, start, addAll };
+  return { old, hostAt, addAll };
 }
 
 it.each(['crash', 'stop'] as const)(
   'after a %s, refused keys move to the node with new code',
   async (end) => {
     await using cluster = new SimCluster({ seed: 1, latencyMs: [1, 10] });
-    const { old, start, addAll } = await upgraded(cluster);
+    const { old, hostAt, addAll } = await upgraded(cluster);
     if (end === 'crash') cluster.crash(NEW, { silently: false });
     else await cluster.stop(NEW);
     await cluster.advance(5_000);
     expect(await addAll(old)).toEqual(KEYS.map(() => expect.stringContaining('update this node')));
-    await start(NEXT, 2);
+    await cluster.start(NEXT, hostAt(2));
     await cluster.advance(5_000);
     expect(await addAll(old)).toEqual(KEYS.map(() => 2));
   },
@@ -46,10 +45,10 @@ it.each(['crash', 'stop'] as const)(
 
 it('refused keys pass over other nodes with old code', async () => {
   await using cluster = new SimCluster({ seed: 1, latencyMs: [1, 10] });
-  const { old, start, addAll } = await upgraded(cluster);
-  await start(NEXT, 1);
+  const { old, hostAt, addAll } = await upgraded(cluster);
+  await cluster.start(NEXT, hostAt(1));
   await cluster.stop(NEW);
-  await start(NEW, 2);
+  await cluster.start(NEW, hostAt(2));
   await cluster.advance(10_000);
   const first = await addAll(old);
   expect(first).toContainEqual(expect.stringContaining('update this node'));

@@ -12,7 +12,7 @@ function pushAll(feed: Feed<number>, from: number, to: number): void {
 }
 
 /** Each event is its own number, unless a test says otherwise. */
-async function startFeed(first: FeedOptions = ALL) {
+async function feedLab(first: FeedOptions = ALL) {
   let [options, feed] = [first, undefined as unknown as Feed<number>];
   const lab = await tablesLab((self) => {
     feed = self.feed('f', options);
@@ -34,7 +34,7 @@ async function startFeed(first: FeedOptions = ALL) {
 
 describe.each([false, true])('feed.read() with paged: %s', (paged) => {
   it('gives no newer events before a position from before a removal', async () => {
-    const lab = await startFeed({ paged, keep: 300 });
+    const lab = await feedLab({ paged, keep: 300 });
     await lab.push(1, 5);
     const { position } = (await lab.entries()).at(-1);
     await lab.run((self) => self.remove());
@@ -44,7 +44,7 @@ describe.each([false, true])('feed.read() with paged: %s', (paged) => {
   });
 
   it('logs a gap after a position', async () => {
-    const lab = await startFeed({ paged, keep: 3 });
+    const lab = await feedLab({ paged, keep: 3 });
     await lab.push(1, 2);
     const [first, second] = await lab.entries();
     await lab.push(3, 5);
@@ -55,7 +55,7 @@ describe.each([false, true])('feed.read() with paged: %s', (paged) => {
   });
 
   it('gives the kept events between two positions, also in a new process', async () => {
-    const lab = await startFeed({ paged, keep: 300 });
+    const lab = await feedLab({ paged, keep: 300 });
     expect(await lab.read()).toEqual([]);
     await lab.push(1, 400);
     const positions = (await lab.entries()).map(({ position }: Any) => position);
@@ -92,7 +92,7 @@ describe.each([false, true])('feed.read() with paged: %s', (paged) => {
   });
 
   it('pages back without a gap or a repeat while events arrive', async () => {
-    const lab = await startFeed({ paged, keep: Infinity });
+    const lab = await feedLab({ paged, keep: Infinity });
     await lab.push(1, 200);
     let [all, last] = [[] as Any[], 200];
     for (let page = await lab.entries({ limit: 50 }); page.length > 0;) {
@@ -141,7 +141,7 @@ it('feed.read() of an entity with onSave gives the saved events', async () => {
 
 describe('a paged feed', () => {
   it('loads only the events that a reader needs, and has no state()', async () => {
-    const lab = await startFeed();
+    const lab = await feedLab();
     await lab.push(1, 1_000);
     await lab.restart();
     await lab.push(1_001);
@@ -153,7 +153,7 @@ describe('a paged feed', () => {
   });
 
   it('takes over the events of a plain feed, and stays paged without the option', async () => {
-    const lab = await startFeed({ keep: Infinity });
+    const lab = await feedLab({ keep: Infinity });
     await lab.push(1, 200);
     await lab.restart();
     await lab.push(201, 300);
@@ -168,7 +168,7 @@ describe('a paged feed', () => {
   });
 
   it('takes over a long feed in small writes, also across restarts', async () => {
-    const lab = await startFeed({ keep: Infinity });
+    const lab = await feedLab({ keep: Infinity });
     await lab.push(1, 5_000);
     await lab.deploy(ALL);
     lab.disk.writes.length = 0;
@@ -186,7 +186,7 @@ describe('a paged feed', () => {
   });
 
   it('fails its readers if the storage lacks an event', async () => {
-    const lab = await startFeed();
+    const lab = await feedLab();
     await lab.push(1, 300);
     await lab.restart();
     const value = (await lab.disk.replace()) as Any;
@@ -197,7 +197,7 @@ describe('a paged feed', () => {
 
   it('takes over the events that an entity with onSave has stored', async () => {
     for (const writers of [[['old', 1]], []]) {
-      const lab = await startFeed();
+      const lab = await feedLab();
       await lab.disk.restore({ f: { first: 1, events: range(1, 200), writers } });
       expect(await lab.read()).toEqual(range(1, 200));
       await lab.restart();
@@ -206,7 +206,7 @@ describe('a paged feed', () => {
   });
 
   it('hides old events at once after a lower keep, and deletes them bit by bit', async () => {
-    const lab = await startFeed();
+    const lab = await feedLab();
     await lab.push(1, 1_000);
     await lab.deploy({ paged: true, keep: 10 });
     expect(await lab.read()).toEqual(range(991, 1_000));
@@ -219,7 +219,7 @@ describe('a paged feed', () => {
   });
 
   it('does not grow its head with the number of processes', async () => {
-    const lab = await startFeed();
+    const lab = await feedLab();
     for (const event of range(1, 50)) await lab.push(event).then(lab.restart);
     expect(lab.disk.writes.at(-1).feeds[0].paged.writers.length).toBeLessThan(35);
     const entries = await lab.entries();
@@ -233,7 +233,7 @@ describe('a paged feed', () => {
   });
 
   it('is empty after the removal of its key', async () => {
-    const lab = await startFeed();
+    const lab = await feedLab();
     await lab.push(1, 200);
     await lab.run((self) => self.remove());
     await lab.push(7);
@@ -243,7 +243,7 @@ describe('a paged feed', () => {
 
 describe('a reader of a paged feed', () => {
   it('gets each event once, although it is slow, processes end and reads fail', async () => {
-    const lab = await startFeed();
+    const lab = await feedLab();
     await lab.push(1, 600);
     const reader = lab.since();
     const got = await lab.take(reader, 50);
@@ -259,7 +259,7 @@ describe('a reader of a paged feed', () => {
   });
 
   it('can filter and map old events, and resumes', async () => {
-    const lab = await startFeed();
+    const lab = await feedLab();
     await lab.push(1, 1_000);
     const reader = lab.since(0, (all) => all.filter((n: number) => n % 250 === 0).map((n: number) => -n));
     expect(await lab.take(reader, 2)).toEqual([-250, -500]);
@@ -269,7 +269,7 @@ describe('a reader of a paged feed', () => {
   });
 
   it('counts the events that were dropped before it got them', async () => {
-    const lab = await startFeed({ paged: true, keep: 500 });
+    const lab = await feedLab({ paged: true, keep: 500 });
     await lab.push(1, 500);
     const reader = lab.since();
     const got = await lab.take(reader, 1);
@@ -280,7 +280,7 @@ describe('a reader of a paged feed', () => {
   });
 
   it('misses no event that only a failed write has dropped', async () => {
-    const lab = await startFeed({ paged: true, keep: 600 });
+    const lab = await feedLab({ paged: true, keep: 600 });
     await lab.push(1, 600);
     const reader = lab.since();
     const got = await lab.take(reader, 1);
@@ -298,7 +298,7 @@ describe('a reader of a paged feed', () => {
   });
 
   it('can loop in a handler of its own key', async () => {
-    const lab = await startFeed();
+    const lab = await feedLab();
     await lab.push(1, 300);
     await lab.restart();
     const sum = await lab.run(async () => {
@@ -317,7 +317,7 @@ describe('a reader of a paged feed', () => {
     [1, 1],
     [40, 8],
   ])('notices a history that a restore has lost, %i processes ago', async (processes, next) => {
-    const lab = await startFeed();
+    const lab = await feedLab();
     await lab.push(1, 5);
     await lab.restart();
     const backup = await lab.disk.replace();

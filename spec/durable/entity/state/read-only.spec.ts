@@ -17,7 +17,7 @@ const make = () => ({
   image: new Uint8Array(10_000),
 });
 
-async function started(setup?: (self: Self) => unknown) {
+async function labWithSelf(setup?: (self: Self) => unknown) {
   const lab = await accountLab(setup, { state: make() });
   let self!: Self;
   await lab.run((own) => {
@@ -28,7 +28,7 @@ async function started(setup?: (self: Self) => unknown) {
 
 describe('outside of handlers', () => {
   it('maps, sets and bytes are real ones', async () => {
-    const lab = await started();
+    const lab = await labWithSelf();
     const { map, set, nested, key, image } = lab.self.state;
     expect([types.isMap(map), types.isSet(set), types.isUint8Array(image)]).toEqual([true, true, true]);
     assert.deepStrictEqual(lab.self.state, { balance: 100, ...make() });
@@ -41,7 +41,7 @@ describe('outside of handlers', () => {
   });
 
   it('they show each change of a handler, also to the callback of its pool', async () => {
-    const lab = await started();
+    const lab = await labWithSelf();
     const inPool = pool();
     await lab.outside(() => inPool(() => {}));
     const read = () => {
@@ -61,7 +61,7 @@ describe('outside of handlers', () => {
   });
 
   it('a bound listener sees each change of the method that calls it', async () => {
-    const lab = await started();
+    const lab = await labWithSelf();
     const read = AsyncResource.bind(() => [lab.self.state.map.get('tea'), lab.self.state.key[0]]);
     const seen = await lab.run(async ({ state: { map, key } }) => {
       await sleep(1);
@@ -71,7 +71,7 @@ describe('outside of handlers', () => {
   });
 
   it.each([0, 1_000])('a loop of reads goes through a map once, beside a method of %i ms', async (ms) => {
-    const lab = await started();
+    const lab = await labWithSelf();
     let map!: Map<string, number>;
     void lab.call((self) => {
       map = self.state.map;
@@ -89,7 +89,7 @@ describe('outside of handlers', () => {
   it.each(['key', 'image'])(
     'a write to an element of the %s is reported, and changes nothing',
     async (name) => {
-      const lab = await started();
+      const lab = await labWithSelf();
       await lab.outside(() => (lab.self.state[name][0] = 9));
       expect(lab.log).toEqual([expect.stringMatching(/written to bytes.*self\.commit/)]);
       expect(lab.self.state[name][0]).not.toBe(9);
@@ -98,7 +98,7 @@ describe('outside of handlers', () => {
   );
 
   it('a later write to bytes is reported by the next handler', async () => {
-    const lab = await started();
+    const lab = await labWithSelf();
     const { image } = lab.self.state;
     await lab.outside(() => (image[0] = 9));
     expect(await lab.run((self) => self.state.image[0])).toBe(0);
@@ -106,7 +106,7 @@ describe('outside of handlers', () => {
   });
 
   it('the error names the way in that fits', async () => {
-    const lab = await started();
+    const lab = await labWithSelf();
     const inPool = pool();
     await lab.outside(() => inPool(() => {}));
     for (const change of [() => lab.self.state.balance++, () => lab.self.feed('f').push(1)]) {
@@ -131,7 +131,7 @@ it.each(['a timer', 'a step beside a method'])(
         self.state.members.delete(member);
       });
     };
-    const lab = await started((self) =>
+    const lab = await labWithSelf((self) =>
       Object.assign(self, { job: self.task('job', ({ step }) => step('remove', () => remove(self))) }),
     );
     if (who === 'a timer') await lab.outside(() => remove(lab.self));

@@ -352,7 +352,7 @@ describe('a run', () => {
     answers: ({ call }: Any, at: number) => call('fetch', Child(`${at}`)).answer(30),
     children: ({ call }: Any, at: number) => call('fetch', Child(`${at}`)).run(30),
   };
-  async function startFanOut(kind: keyof typeof fanOut) {
+  async function stuckFanOut(kind: keyof typeof fanOut) {
     const got: string[] = [];
     const body = async (context: Any) => {
       const results = await Promise.all(Array.from({ length: 20 }, (_, at) => fanOut[kind](context, at)));
@@ -374,7 +374,7 @@ describe('a run', () => {
     'leaves the %s that do not fit at their keys, until the heap is larger',
     { tags: 'slow' },
     async (kind, first) => {
-      const { clock, restart, status, got } = await startFanOut(kind);
+      const { clock, restart, status, got } = await stuckFanOut(kind);
       await restart(10);
       await clock.advance(60_000);
       expect([await status(), got]).toEqual(['done', Array(20).fill(first)]);
@@ -385,7 +385,7 @@ describe('a run', () => {
     'can be cancelled if its %s do not fit',
     { tags: 'slow' },
     async (kind) => {
-      const { run, status } = await startFanOut(kind);
+      const { run, status } = await stuckFanOut(kind);
       await run((_, task) => task.cancel());
       expect([await status(), await run(grow(30))]).toEqual([
         expect.stringContaining('was cancelled'),

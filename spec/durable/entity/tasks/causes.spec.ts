@@ -4,6 +4,7 @@ import { entity, memory, states } from '../../../../src/index.ts';
 import { SimCluster } from '../../../../src/testing/index.ts';
 import { type Any, DAY, MINUTE } from './world.ts';
 
+const A = 'a@a.sim';
 const HOUR = 60 * MINUTE;
 const PAST = new Date('2020-01-01');
 
@@ -20,22 +21,20 @@ async function world(program: (self: Any, pay: Any, Shop: Any) => object) {
   const Till = entity('till', { state: {} }, (self: Any) => ({
     send: (method: string) => void self.outbox(Shop('1'))[method](),
   }));
-  const start = (storage: Any, entities = [Shop, Till]) =>
-    cluster.start('a@a.sim', { entities, storage, log: 'silent' });
   const storage = memory();
+  const host = { entities: [Shop, Till], storage, log: 'silent' as const };
   return {
-    ...{ cluster, keys, Shop, Till },
-    start: (entities?: Any[]) => start(storage, entities),
+    ...{ cluster, keys, Shop, Till, host },
     /** Makes a backup, and returns the keys of the charges in the next three hours, before and after a restore. */
     async restore() {
-      await cluster.stop('a@a.sim');
+      await cluster.stop(A);
       const backup = memory();
       await cluster.run(states(storage).copy(backup));
       const charges: string[][] = [];
       for (const one of [storage, backup]) {
-        await start(one);
+        await cluster.start(A, { ...host, storage: one });
         await cluster.advance(3 * HOUR);
-        await cluster.stop('a@a.sim');
+        await cluster.stop(A);
         charges.push(keys.splice(0));
       }
       return charges as [string[], string[]];
@@ -58,7 +57,7 @@ describe('after a restore, a charge has the same idempotency key', () => {
         self.outbox(Shop('2')).pay();
       },
     }));
-    const node = await w.start([w.Till]);
+    const node = await w.cluster.start(A, { ...w.host, entities: [w.Till] });
     await w.cluster.run(node.client(w.Till('1')).send('twice'));
     const [before, after] = await w.restore();
     expect([new Set(before).size, after.sort()]).toEqual([3, before.sort()]);
@@ -112,7 +111,7 @@ describe('after a restore, a charge has the same idempotency key', () => {
     ],
   ])('if %s has caused it', async (_, program) => {
     await using w = await world(program);
-    await w.cluster.run(((await w.start()).client(w.Shop('1')) as Any).go());
+    await w.cluster.run(((await w.cluster.start(A, w.host)).client(w.Shop('1')) as Any).go());
     const [before, after] = await w.restore();
     expect([before.length, after]).toEqual([1, before]);
   });
@@ -122,7 +121,7 @@ describe('after a restore, a charge has the same idempotency key', () => {
       self.onAlarm(() => pay.start());
       return { go: () => self.alarm({ cron: '30 * * * *' }) };
     });
-    await w.cluster.run(((await w.start()).client(w.Shop('1')) as Any).go());
+    await w.cluster.run(((await w.cluster.start(A, w.host)).client(w.Shop('1')) as Any).go());
     const [before, after] = await w.restore();
     expect([new Set(before).size, after.filter((key) => before.includes(key))]).toEqual([3, [before[0]]]);
   });
@@ -134,13 +133,13 @@ describe('new work has a new idempotency key', () => {
     await using w = await world((self, pay) =>
       later(self, ({ update }) => update('pay', () => pay.start(++invoice))),
     );
-    await w.cluster.run(((await w.start()).client(w.Shop('1')) as Any).go());
+    await w.cluster.run(((await w.cluster.start(A, w.host)).client(w.Shop('1')) as Any).go());
     expect(new Set((await w.restore()).flat()).size).toBe(2);
   });
 
   it('if a client uses its idempotency key again after that has expired', async () => {
     await using w = await world(() => ({}));
-    const shop: Any = (await w.start()).client(w.Shop('1'), { idempotencyKey: 'daily' });
+    const shop: Any = (await w.cluster.start(A, w.host)).client(w.Shop('1'), { idempotencyKey: 'daily' });
     await w.cluster.run(shop.pay());
     await w.cluster.advance(2 * DAY);
     await w.cluster.run(shop.pay());
@@ -153,7 +152,7 @@ describe('new work has a new idempotency key', () => {
       self.onAlarm(() => pay.start() && ++rings === 1 && self.alarm(PAST));
       return { go: () => self.alarm(PAST) };
     });
-    const shop: Any = (await w.start()).client(w.Shop('1'));
+    const shop: Any = (await w.cluster.start(A, w.host)).client(w.Shop('1'));
     for (let times = 0; times < 2; times += 1) {
       await w.cluster.run(shop.go());
       await w.cluster.advance(MINUTE);
@@ -170,7 +169,7 @@ describe('new work has a new idempotency key', () => {
       self.onAlarm(() => pay.start() && setNext(self));
       return later(self, ({ update }) => update('due', () => void self.alarm({ in: MINUTE })));
     });
-    await w.cluster.run(((await w.start()).client(w.Shop('1')) as Any).go());
+    await w.cluster.run(((await w.cluster.start(A, w.host)).client(w.Shop('1')) as Any).go());
     await w.cluster.advance(2 * HOUR + 10 * MINUTE);
     expect([w.keys.length, new Set(w.keys).size]).toEqual([4, 4]);
   });
@@ -182,12 +181,12 @@ describe('new work has a new idempotency key', () => {
       if (hasInterval) self.alarm({ in: HOUR });
       return later(self, ({ update }) => update('due', () => void self.alarm({ in: HOUR })));
     });
-    await w.cluster.run(((await w.start()).client(w.Shop('1')) as Any).go());
+    await w.cluster.run(((await w.cluster.start(A, w.host)).client(w.Shop('1')) as Any).go());
     await w.cluster.advance(90 * MINUTE);
-    await w.cluster.stop('a@a.sim');
+    await w.cluster.stop(A);
     await w.cluster.advance(HOUR);
     hasInterval = true;
-    await w.start();
+    await w.cluster.start(A, w.host);
     await w.cluster.advance(90 * MINUTE);
     expect([w.keys.length, new Set(w.keys).size]).toEqual([2, 2]);
   });
@@ -202,7 +201,7 @@ describe('new work has a new idempotency key', () => {
         }
       });
     });
-    await w.cluster.run(((await w.start()).client(w.Shop('1')) as Any).go());
+    await w.cluster.run(((await w.cluster.start(A, w.host)).client(w.Shop('1')) as Any).go());
     await w.cluster.advance(2 * HOUR);
     expect(new Set(w.keys).size).toBe(2);
   });
@@ -216,7 +215,7 @@ describe('new work has a new idempotency key', () => {
       });
       return { go: () => self.alarm({ in: MINUTE }) };
     });
-    await w.cluster.run(((await w.start()).client(w.Shop('1')) as Any).go());
+    await w.cluster.run(((await w.cluster.start(A, w.host)).client(w.Shop('1')) as Any).go());
     await w.cluster.advance(HOUR);
     expect(new Set(w.keys).size).toBe(2);
   });

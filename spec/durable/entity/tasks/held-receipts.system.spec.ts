@@ -8,6 +8,7 @@ import { slowExcept } from '../../../support/slow.ts';
 import { controlled } from '../controlled.ts';
 import { type Any, DAY, MINUTE, SECOND } from './world.ts';
 
+const [A, B] = ['a@a.sim', 'b@b.sim'];
 const HOUR = 60 * MINUTE;
 const WAYS = ['outbox', 'call', 'child'];
 
@@ -73,13 +74,12 @@ async function bank(options = {}) {
     seen.bytes.push(serialize({ ...value, rows: [], receipts: [] }).length);
     await seen.onSave?.(value);
   };
-  const discovery = hosts(['a@a.sim', 'b@b.sim']);
+  const discovery = hosts([A, B]);
   const aroundCall = (_, next) => {
     if (seen.refusesCalls) throw new ReplyError('closed');
     return next();
   };
-  const start = (name: string, one: Any, storage) =>
-    cluster.start(name, { entities: [one], storage, discovery, aroundCall, log: 'silent' });
+  const shared = { discovery, aroundCall, log: 'silent' as const };
   const w = {
     cluster,
     seen,
@@ -87,13 +87,13 @@ async function bank(options = {}) {
     accounts,
     Account,
     Order,
-    sender: undefined as Any,
-    receiver: undefined as Any,
-    async startSender(storage = orders) {
-      w.sender = await start('a@a.sim', Order, storage);
+    senderHost: { ...shared, entities: [Order], storage: orders },
+    receiverHost: { ...shared, entities: [Account], storage: accounts },
+    get sender(): Any {
+      return cluster.node(A);
     },
-    async startReceiver() {
-      w.receiver = await start('b@b.sim', Account, accounts);
+    get receiver(): Any {
+      return cluster.node(B);
     },
     order: (key = '1'): Any => w.sender.client(Order(key)),
     deposits: () => cluster.run(w.receiver.client(Account('ada')).deposits()),
@@ -103,7 +103,7 @@ async function bank(options = {}) {
       seen.onSave = ({ state }) => {
         if (state?.deposits === 0) return;
         seen.onSave = undefined;
-        cluster.crash('a@a.sim');
+        cluster.crash(A);
       };
       w.order()
         [way]()
@@ -112,15 +112,15 @@ async function bank(options = {}) {
       expect(seen.onSave).toBeUndefined();
     },
     async outage(ms: number) {
-      cluster.crash('b@b.sim');
+      cluster.crash(B);
       await cluster.advance(ms);
-      await w.startReceiver();
+      await cluster.start(B, w.receiverHost);
       // Any write lets the storage delete what has expired.
       await cluster.advance(MINUTE);
     },
   };
-  await w.startReceiver();
-  await w.startSender();
+  await cluster.start(B, w.receiverHost);
+  await cluster.start(A, w.senderHost);
   await cluster.advance(5 * SECOND);
   return w;
 }
@@ -130,7 +130,7 @@ describe.each(WAYS)('a message by %s', (way) => {
     const w = await bank();
     await w.sendInDoubt(way);
     await w.outage(7 * DAY);
-    await w.startSender();
+    await w.cluster.start(A, w.senderHost);
     await w.cluster.advance(MINUTE);
     expect(await w.deposits()).toBe(1);
     expect(await w.cluster.run(w.sender.tasks(w.Order))).toEqual([]);
@@ -162,7 +162,7 @@ it('a sender on the same node releases the receipt with the write that removes i
       await new Promise<void>((end) => writes.set(key, { asksMs: value.asksMs, end }));
     await save.call(storage, key, value, ...rest);
   };
-  const node = await cluster.start('a@a.sim', { entities: [Pair], storage });
+  const node = await cluster.start(A, { entities: [Pair], storage });
   const call = async (key: string, method: string) => {
     node.client(Pair(key))[method]();
     await cluster.advance(10);
@@ -198,7 +198,7 @@ it('the write after the arrival of many sends removes their rows', async () => {
   }));
   const storage = memory();
   const save = vi.spyOn(storage, 'save');
-  const node = await cluster.start('a@a.sim', { entities: [Fan], storage });
+  const node = await cluster.start(A, { entities: [Fan], storage });
   await cluster.run(node.client(Fan('x')).send());
   await cluster.advance(5 * SECOND);
   const values: Any = save.mock.calls.filter(([key]) => key === 'fan/x').map(([, value]) => value);
@@ -223,7 +223,7 @@ describe('many sends to one receiver', () => {
     w.seen.onSave = ({ state }) => {
       if (state?.deposits !== 5) return;
       w.seen.onSave = undefined;
-      w.cluster.crash('a@a.sim');
+      w.cluster.crash(A);
     };
     w.order()
       .many(deposits(10))
@@ -231,7 +231,7 @@ describe('many sends to one receiver', () => {
     await w.cluster.advance(5 * SECOND);
     // The middleware lets the receiver's questions pass, and keeps the first send stuck.
     w.seen.refusesCalls = true;
-    await w.startSender();
+    await w.cluster.start(A, w.senderHost);
     await w.cluster.advance(2 * HOUR);
     await w.outage(3 * DAY);
     // Any write lets the storage delete what has expired.
@@ -259,7 +259,7 @@ it('a parent that repeats its call waits for the outcome of a child that has end
   await w.sendInDoubt('child');
   // By now, the child's key makes long pauses between its attempts to deliver the outcome.
   await w.cluster.advance(30 * MINUTE);
-  await w.startSender();
+  await w.cluster.start(A, w.senderHost);
   const errors = new Set<string | undefined>();
   for (let ms = 0; ms < 2 * MINUTE; ms += SECOND) {
     await w.cluster.advance(SECOND);
@@ -274,10 +274,10 @@ it('a message that a bug has refused for days arrives after the fix', async () =
   w.seen.hasBug = true;
   await w.cluster.run(w.order().outbox());
   await w.cluster.advance(10 * MINUTE);
-  await w.cluster.stop('a@a.sim');
+  await w.cluster.stop(A);
   await w.outage(3 * DAY);
   w.seen.hasBug = false;
-  await w.startSender();
+  await w.cluster.start(A, w.senderHost);
   await w.cluster.advance(MINUTE);
   expect(await w.deposits()).toBe(1);
 });
@@ -291,14 +291,14 @@ it.each([
   if (hasBug) {
     await w.cluster.run(w.order().call());
     await w.cluster.advance(5 * SECOND);
-    w.cluster.crash('a@a.sim');
+    w.cluster.crash(A);
   } else await w.sendInDoubt('call');
-  w.cluster.crash('b@b.sim');
+  w.cluster.crash(B);
   await w.cluster.advance(3 * DAY);
-  await w.startSender();
+  await w.cluster.start(A, w.senderHost);
   await w.cluster.advance(10 * SECOND);
   await w.cluster.run(w.order().cancel());
-  await w.startReceiver();
+  await w.cluster.start(B, w.receiverHost);
   await w.cluster.advance(5 * MINUTE);
   expect(await w.cluster.run(w.order().outcome())).toBe(outcome);
 });
@@ -334,13 +334,13 @@ it('a run does not end while the outcome of a call is unknown', async () => {
   const w = await bank();
   w.seen.onSave = () => {
     w.seen.onSave = undefined;
-    w.cluster.crash('b@b.sim');
+    w.cluster.crash(B);
     return new Promise(() => {});
   };
   await w.cluster.run(w.order().race());
   await w.cluster.advance(5 * MINUTE);
   expect(await w.cluster.run(w.order().raceStatus())).toBe('waiting');
-  await w.startReceiver();
+  await w.cluster.start(B, w.receiverHost);
   await w.cluster.advance(5 * MINUTE);
   expect([await w.cluster.run(w.order().raceStatus()), await w.deposits()]).toEqual(['done', 1]);
 });
@@ -369,7 +369,7 @@ it('the tools list only the receipts that a vanished sender has left, and delete
 it('a sender that has lost its storage releases the receipt', async () => {
   const w = await bank();
   await w.sendInDoubt('outbox');
-  await w.startSender(memory());
+  await w.cluster.start(A, { ...w.senderHost, storage: memory() });
   await w.cluster.advance(5 * MINUTE);
   expect(w.isHeld()).toBe(false);
 });
@@ -379,7 +379,7 @@ it('a key that a message has removed keeps the receipt, and then leaves the stor
   await w.cluster.run(w.receiver.client(w.Account('ada')).deposit());
   w.seen.onSave = () => {
     w.seen.onSave = undefined;
-    w.cluster.crash('a@a.sim');
+    w.cluster.crash(A);
   };
   w.order()
     .outbox('close')
@@ -387,7 +387,7 @@ it('a key that a message has removed keeps the receipt, and then leaves the stor
   await w.cluster.advance(5 * SECOND);
   await w.outage(3 * DAY);
   await w.cluster.run(w.receiver.client(w.Account('ada')).deposit());
-  await w.startSender();
+  await w.cluster.start(A, w.senderHost);
   await w.cluster.advance(MINUTE);
   expect(await w.deposits()).toBe(1);
   await w.cluster.run(w.receiver.client(w.Account('ada')).close());
@@ -402,7 +402,7 @@ it('the receipts of many senders are rows, outlast a copy, and all go', async ()
   w.seen.onSave = ({ state }) => {
     if (state.deposits < keys.length) return;
     w.seen.onSave = undefined;
-    w.cluster.crash('a@a.sim');
+    w.cluster.crash(A);
   };
   for (const key of keys)
     w.order(key)
@@ -414,7 +414,7 @@ it('the receipts of many senders are rows, outlast a copy, and all go', async ()
   const copy = memory();
   await w.cluster.run(states(w.accounts).copy(copy));
   expect(((await copy.open('account/ada')).state as Any).rows.length).toBeGreaterThan(200);
-  await w.startSender();
+  await w.cluster.start(A, w.senderHost);
   await w.cluster.advance(MINUTE);
   expect(await w.deposits()).toBe(keys.length);
   await w.outage(2 * DAY);
@@ -434,7 +434,7 @@ it('two removed keys that hold receipts for each other rest', async () => {
     },
     close: () => self.remove(),
   }));
-  const node = await cluster.start('a@a.sim', { entities: [Pair], storage: disk.storage, log: 'silent' });
+  const node = await cluster.start(A, { entities: [Pair], storage: disk.storage, log: 'silent' });
   const [x, y]: Any = [node.client(Pair('x')), node.client(Pair('y'))];
   await cluster.run(Promise.all([x.send('y'), y.send('x')]));
   await cluster.advance(3 * SECOND);
@@ -447,7 +447,7 @@ it('a receiver with the option merge refuses what it may have forgotten', async 
   const w = await bank({ merge: (mine) => mine });
   await w.sendInDoubt('outbox');
   await w.outage(3 * DAY);
-  await w.startSender();
+  await w.cluster.start(A, w.senderHost);
   await w.cluster.advance(MINUTE);
   const [row]: Any = await w.cluster.run(w.sender.tasks(w.Order, { status: 'stuck' }));
   await expect(w.cluster.run(row.retry())).rejects.toMatchObject({ code: 'RetryNeedsForce' });
@@ -469,7 +469,7 @@ it.each(['send', 'call'])(
         add: () => ++self.state.n,
       };
     });
-    const node = await cluster.start('a@a.sim', { entities: [Pair], storage: memory() });
+    const node = await cluster.start(A, { entities: [Pair], storage: memory() });
     for (const afterMs of [0, 300, 600]) {
       await cluster.advance(afterMs);
       await cluster.run(node.client(Pair('x'))[way]());

@@ -4,6 +4,7 @@ import { entity, hosts, memory, states } from '../../../../src/index.ts';
 import { SimCluster } from '../../../../src/testing/index.ts';
 import { naming } from '../../../support/messages.ts';
 import { warningsTo } from '../../../support/output.ts';
+import { startEach } from '../../../support/simulated.ts';
 import type { Any } from '../state/lab.ts';
 
 const [PARENTS, CHILDREN] = ['parents@a.sim', 'children@b.sim'];
@@ -43,17 +44,14 @@ async function world({
   });
   const write = (line: unknown) => void log.push(String(line));
   const stored: Any = { [PARENTS]: storage, [CHILDREN]: memory() };
-  const start = (name: string, options: Any = {}) =>
-    cluster.start(name, {
-      discovery: hosts([PARENTS, CHILDREN]),
-      log: warningsTo(write),
-      entities: [name === PARENTS ? Parent : Child],
-      storage: stored[name],
-      ...options,
-    });
-  await start(PARENTS);
-  await start(CHILDREN);
-  await cluster.advance(3_000);
+  const host = (name: string, options: Any = {}) => ({
+    discovery: hosts([PARENTS, CHILDREN]),
+    log: warningsTo(write),
+    entities: [name === PARENTS ? Parent : Child],
+    storage: stored[name],
+    ...options,
+  });
+  await startEach(cluster, [PARENTS, CHILDREN], (name) => host(name), 3_000);
   const client = (): Any => cluster.node(PARENTS).client(Parent('1'));
   const after = async (ms: number) => {
     await cluster.advance(ms);
@@ -64,7 +62,7 @@ async function world({
   const command = (name: string) =>
     cluster.run(cluster.node(PARENTS).rpc(PARENTS, 'beamish', 'commandTask', ['parent', '1', 'work', name]));
   return {
-    ...{ cluster, log, seen, stored, start, after },
+    ...{ cluster, log, seen, stored, host, after },
     cancel: () => cluster.run(client().cancel()),
     retry: () => command('retry'),
     repeat: () => command('repeat'),
@@ -72,7 +70,7 @@ async function world({
     async restart(name: string, options?: Any, meanwhile?: () => Promise<unknown>) {
       await cluster.stop(name);
       if (meanwhile !== undefined) await cluster.run(meanwhile());
-      await start(name, options);
+      await cluster.start(name, host(name, options));
       await cluster.advance(3_000);
     },
     [Symbol.asyncDispose]: () => cluster.dispose(),
@@ -157,7 +155,7 @@ it('a parent is stuck if its child is lost before the cancellation arrives', { t
   await w.cluster.stop(CHILDREN);
   await w.cancel();
   await w.cluster.advance(2 * HOUR);
-  await w.start(CHILDREN, { storage: memory() });
+  await w.cluster.start(CHILDREN, w.host(CHILDREN, { storage: memory() }));
   expect(await w.after(2 * MINUTE)).toMatch(/^stuck: "child" is cancelled/);
 });
 
@@ -190,7 +188,7 @@ it.each([PARENTS, CHILDREN])('a long outage of %s makes no parent stuck', { tags
   await using w = await world();
   await w.cluster.stop(name);
   await w.cluster.advance(2 * HOUR);
-  await w.start(name);
+  await w.cluster.start(name, w.host(name));
   expect([await w.after(10 * MINUTE), w.seen.calls]).toEqual(['done: undefined', 1]);
   expect(w.log.join()).not.toMatch(/is stuck/);
   if (name === CHILDREN) expect(w.log.join()).toMatch(/child\/1.*\[CHILD_UNREACHABLE\]/);

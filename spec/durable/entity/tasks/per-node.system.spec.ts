@@ -6,6 +6,7 @@ import { beginMoves, endMove } from '../../../../src/durable/entity/placement/mo
 import { entity, hosts, limiter, memory } from '../../../../src/index.ts';
 import { runtimeOf } from '../../../../src/node.ts';
 import { SimCluster } from '../../../../src/testing/index.ts';
+import { startEach } from '../../../support/simulated.ts';
 import { type Any, sleep } from '../state/lab.ts';
 import { MINUTE, SECOND, warnings } from './world.ts';
 
@@ -36,10 +37,8 @@ async function world(body: Any, options: Any, { nodes = [A], idleTimeout = MINUT
       block: (ms: number) => sleep(ms),
     };
   });
-  const start = (name: string) =>
-    cluster.start(name, { entities: [Job, Quota], storage, log, discovery: hosts([A]) });
-  for (const name of nodes) await start(name);
-  await cluster.advance(5 * SECOND);
+  const host = () => ({ entities: [Job, Quota], storage, log, discovery: hosts([A]) });
+  await startEach(cluster, nodes, host, 5 * SECOND);
   const client = (key: string, from = A): Any =>
     cluster.node(from).client(Job(key), { timeout: 10 * MINUTE });
   const each = async (method: string, all: string[], from = A) => {
@@ -48,7 +47,7 @@ async function world(body: Any, options: Any, { nodes = [A], idleTimeout = MINUT
     return answers;
   };
   return {
-    ...{ cluster, storage, lines, begun, running, peaks, Job, start, client, each },
+    ...{ cluster, storage, lines, begun, running, peaks, Job, client, each },
     quota: (method: 'pause' | 'resume') => cluster.run(cluster.node(A).client(Quota('acme'))[method]()),
     processes: () => runtimeOf(cluster.node(A)).entities.view.snapshot().hosted.job!.runningKeys,
     [Symbol.asyncDispose]: () => cluster.dispose(),

@@ -15,13 +15,10 @@ async function world(onA: Any[], onB: Any[] = [], options: Any = {}) {
   const cluster = new SimCluster({ record: false });
   const { log, lines } = warnings();
   const shared = { storage: memory(), discovery: hosts([A, B, WEB]), log, ...options };
-  const start = (name: string, entities: Any[]) => cluster.start(name, { ...shared, entities });
-  for (const [name, entities] of [
-    [A, onA],
-    [B, onB],
-    [WEB, []],
-  ] as Any)
-    await start(name, entities);
+  const hostOf = (entities: Any[]) => ({ ...shared, entities });
+  await cluster.start(A, hostOf(onA));
+  await cluster.start(B, hostOf(onB));
+  await cluster.start(WEB, hostOf([]));
   await cluster.advance(3 * SECOND);
   const client = (address: Any, more?: Any): Any => cluster.node(WEB).client(address, more);
   /** Returns the result or the error. */
@@ -33,7 +30,7 @@ async function world(onA: Any[], onB: Any[] = [], options: Any = {}) {
   return {
     cluster,
     lines,
-    start,
+    hostOf,
     client,
     run,
     call: (address: Any, method: string, ...args: unknown[]) => run(client(address)[method](...args)),
@@ -97,7 +94,7 @@ describe('cancellation', () => {
       await w.call(Parent('1'), 'cancel');
       await w.cluster.advance(3 * SECOND);
       if (when.endsWith('cut off')) w.cluster.heal();
-      if (when.endsWith('no host')) await w.start(B, [Child]);
+      if (when.endsWith('no host')) await w.cluster.start(B, w.hostOf([Child]));
       expect(await w.run(result)).toMatchObject(CANCELLED);
       await w.cluster.advance(5 * MINUTE);
       expect([ran, await w.call(Child('1'), 'run', 'next')]).toEqual([['next'], 'next']);
@@ -471,7 +468,10 @@ describe('the outbox', () => {
     const results = Promise.all([1, 2].map((value) => w.client(Shop('parent')).run(value)));
     for (const key of ['kept', 'removed']) await w.call(Shop(key), 'send', key === 'removed');
     await w.cluster.stop(A);
-    await w.start(A, [define({ version: 2, upgrade: ({ tag }: Any) => ({ tag: `${tag}+` }) }), Bank]);
+    await w.cluster.start(
+      A,
+      w.hostOf([define({ version: 2, upgrade: ({ tag }: Any) => ({ tag: `${tag}+` }) }), Bank]),
+    );
     expect(await w.run(results)).toEqual([1, 2].map((value) => ['old+', ['old+', value]]));
     for (const key of ['kept', 'removed']) expect(await w.call(Bank(key), 'got')).toEqual(['old']);
     expect([await w.call(Shop('kept'), 'tag'), await w.call(Shop('removed'), 'tag')]).toEqual([

@@ -20,7 +20,7 @@ function world(limitBytes = LIMIT) {
   const lines: string[] = [];
   const note = (_: unknown, text = _) => void lines.push(JSON.stringify([_, text]));
   const logger = { debug() {}, info: note, warn: note, error: note };
-  const start = (name: string, entities, options = {}) =>
+  const nodeOnHeap = (name: string, entities, options = {}) =>
     clock.run(
       startNode({
         name,
@@ -43,7 +43,7 @@ function world(limitBytes = LIMIT) {
   };
   return {
     clock,
-    start,
+    nodeOnHeap,
     crawl,
     collect,
     logged: (text: string) => lines.filter((one) => one.includes(text)),
@@ -66,9 +66,9 @@ function counters(name = 'counter', options = {}, more = (_self, _key) => ({})) 
 
 describe('above the budget', () => {
   it('the keys that were used longest ago stop, keep their states, and the log says so once', async () => {
-    const { clock, start, crawl, logged } = world();
+    const { clock, nodeOnHeap, crawl, logged } = world();
     const { Counter, live, reasons } = counters();
-    const node = await start('a@a.sim', [Counter]);
+    const node = await nodeOnHeap('a@a.sim', [Counter]);
     await crawl(node, Counter, 300, 'first', 'add');
     expect([live.size, logged('memory budget')]).toEqual([300, []]);
     await clock.run(node.call(Counter('first 0'), 'get'));
@@ -85,10 +85,10 @@ describe('above the budget', () => {
   });
 
   it('entities and nodes of one OS process share it, and a node that stops frees its part', async () => {
-    const { clock, start, crawl } = world();
+    const { clock, nodeOnHeap, crawl } = world();
     const [one, two, three] = ['one', 'two', 'three'].map((name) => counters(name));
-    const a = await start('a@a.sim', [one!.Counter, two!.Counter]);
-    const b = await start('b@a.sim', [three!.Counter]);
+    const a = await nodeOnHeap('a@a.sim', [one!.Counter, two!.Counter]);
+    const b = await nodeOnHeap('b@a.sim', [three!.Counter]);
     await crawl(a, one!.Counter, 200);
     await crawl(a, two!.Counter, 200);
     await crawl(b, three!.Counter, 200);
@@ -104,9 +104,9 @@ describe('above the budget', () => {
     ['bytes', (self) => void self.state.data.push(new Uint8Array(50_000))],
     ['a feed', (self) => self.feed('log').push('x'.repeat(100_000))],
   ])('%s of 100 KB counts, when it is written and when it is loaded', async (_, fill) => {
-    const { clock, start, crawl } = world();
+    const { clock, nodeOnHeap, crawl } = world();
     const { Counter, live } = counters('large', {}, (self) => ({ fill: () => fill(self) }));
-    const node = await start('a@a.sim', [Counter]);
+    const node = await nodeOnHeap('a@a.sim', [Counter]);
     for (const method of ['fill', 'get']) {
       await crawl(node, Counter, 20, 'large', method);
       await clock.advance(1);
@@ -116,20 +116,20 @@ describe('above the budget', () => {
   });
 
   it('replies count if the storage keeps them in the key', async () => {
-    const { clock, start } = world();
+    const { clock, nodeOnHeap } = world();
     const { Counter, live } = counters('keyed', {}, () => ({ reply: () => 'x'.repeat(100_000) }));
-    const node = await start('a@a.sim', [Counter], { storage: { ...memory() } });
+    const node = await nodeOnHeap('a@a.sim', [Counter], { storage: { ...memory() } });
     for (let at = 0; at < 20; at += 1)
       await clock.run(node.client(Counter(`${at}`), { idempotencyKey: 'once' }).reply());
     expect(live.size).toBeLessThan(13);
   });
 
   it('a key that is larger than the budget stays while it is used, beside others', async () => {
-    const { clock, start, crawl } = world();
+    const { clock, nodeOnHeap, crawl } = world();
     // Only a setup may exceed the limit of a key.
     const fill = (self, key) => key === 'huge' && self.state.data.push('x'.repeat(2 * MIB));
     const { Counter, live } = counters('huge', {}, fill);
-    const node = await start('a@a.sim', [Counter]);
+    const node = await nodeOnHeap('a@a.sim', [Counter]);
     await crawl(node, Counter, 50);
     await clock.run(node.call(Counter('huge'), 'get'));
     await clock.advance(3_000);
@@ -137,7 +137,7 @@ describe('above the budget', () => {
   });
 
   it('singletons, Infinity, onSave, streams, timers and running work are spared while that lasts', async () => {
-    const { clock, start, crawl } = world();
+    const { clock, nodeOnHeap, crawl } = world();
     const got: unknown[] = [];
     const wait = () => new Promise<void>((resolve) => clock.setTimeout(resolve, 20_000));
     const { Counter, live } = counters('counter', {}, (self) => {
@@ -162,7 +162,7 @@ describe('above the budget', () => {
     const Saved = entity('saved', saving, {
       idleTimeout: 600_000,
     });
-    const node = await start('a@a.sim', [Counter, forever.Counter, Only, Saved]);
+    const node = await nodeOnHeap('a@a.sim', [Counter, forever.Counter, Only, Saved]);
     const client = (key: string) => node.client(Counter(key), { timeout: 60_000 });
     const reader = client('stream').watch()[Symbol.asyncIterator]();
     const slow = client('slow').slow();
@@ -182,10 +182,10 @@ describe('above the budget', () => {
   });
 
   it('spared keys that fill it leave some room for the others', async () => {
-    const { start, crawl } = world();
+    const { nodeOnHeap, crawl } = world();
     const forever = counters('forever', { idleTimeout: Number.POSITIVE_INFINITY });
     const { Counter, live } = counters();
-    const node = await start('a@a.sim', [Counter, forever.Counter]);
+    const node = await nodeOnHeap('a@a.sim', [Counter, forever.Counter]);
     await crawl(node, forever.Counter, 400);
     await crawl(node, Counter, 100);
     expect(live.size).toBeGreaterThan(30);
@@ -193,7 +193,7 @@ describe('above the budget', () => {
   });
 
   it('alarms and sleeping tasks of evicted keys are on time', async () => {
-    const { clock, start, crawl } = world();
+    const { clock, nodeOnHeap, crawl } = world();
     const lateMs: number[] = [];
     const { Counter, live } = counters('counter', {}, (self) => {
       const ring = () => void lateMs.push(clock.nowMs() - self.state.n);
@@ -208,7 +208,7 @@ describe('above the budget', () => {
       };
       return { alarm: plan(() => self.alarm({ in: 10_000 })), sleep: plan(() => job.start()) };
     });
-    const node = await start('a@a.sim', [Counter]);
+    const node = await nodeOnHeap('a@a.sim', [Counter]);
     for (const method of ['alarm', 'sleep']) await crawl(node, Counter, 1, method, method);
     await clock.advance(1);
     await crawl(node, Counter, 320);
@@ -219,12 +219,12 @@ describe('above the budget', () => {
   });
 
   it('calls that arrive while a key is evicted run once and in order', async () => {
-    const { clock, start } = world(30_000);
+    const { clock, nodeOnHeap } = world(30_000);
     const { Counter } = counters('counter', {}, (self) => {
       self.onStop(() => new Promise((resolve) => clock.setTimeout(() => resolve(0), 3)));
       return {};
     });
-    const node = await start('a@a.sim', [Counter]);
+    const node = await nodeOnHeap('a@a.sim', [Counter]);
     const answers = Array.from({ length: 8 }, (): Promise<unknown>[] => []);
     for (let at = 0; at < 400; at += 1) {
       const key = (at * at + (at >> 2)) % 8;
@@ -237,7 +237,7 @@ describe('above the budget', () => {
   });
 
   it('a key stays if it sets a timer just as it is evicted', async () => {
-    const { clock, start, crawl } = world(30_000);
+    const { clock, nodeOnHeap, crawl } = world(30_000);
     const selves = new Map();
     const got: unknown[] = [];
     const { Counter } = counters('counter', {}, (self) => {
@@ -248,7 +248,7 @@ describe('above the budget', () => {
     // The line is logged just after the first key has got its order.
     const info = (...line) =>
       /memory budget/.test(JSON.stringify(line)) && selves.get('new 0').sendAfter(5_000, 'timer');
-    const node = await start('a@a.sim', [Counter], { log: { debug() {}, info, warn() {}, error() {} } });
+    const node = await nodeOnHeap('a@a.sim', [Counter], { log: { debug() {}, info, warn() {}, error() {} } });
     await crawl(node, Counter, 3);
     await clock.advance(6_000);
     expect(got).toEqual(['timer']);
@@ -257,16 +257,16 @@ describe('above the budget', () => {
 
 describe('in a burst of new keys', () => {
   function slowWorld() {
-    const { clock, start } = world();
+    const { clock, nodeOnHeap } = world();
     const inner = memory();
     const open = (...args) =>
       new Promise<void>((resolve) => clock.setTimeout(resolve, 100)).then(() => inner.open(...args));
-    return { clock, start, storage: { ...inner, open }, ...counters() };
+    return { clock, nodeOnHeap, storage: { ...inner, open }, ...counters() };
   }
 
   it('most wait without a process, and each gets its casts and calls in order', async () => {
-    const { clock, start, storage, Counter } = slowWorld();
-    const node = await start('a@a.sim', [Counter], { storage });
+    const { clock, nodeOnHeap, storage, Counter } = slowWorld();
+    const node = await nodeOnHeap('a@a.sim', [Counter], { storage });
     await clock.run(node.call(Counter('warm'), 'get'));
     const before = node.inspect().processes;
     const keys = Array.from({ length: 600 }, (_, at) => Counter(`${at}`));
@@ -280,7 +280,7 @@ describe('in a burst of new keys', () => {
   });
 
   it('large stored states are loaded only a few at a time', async () => {
-    const { clock, start } = world(12 * MIB);
+    const { clock, nodeOnHeap } = world(12 * MIB);
     const inner = memory();
     const opens = { now: 0, most: 0 };
     const open = async (...args) => {
@@ -292,20 +292,20 @@ describe('in a burst of new keys', () => {
     const fill = (self) => ({ fill: () => void self.state.data.push('x'.repeat(100_000)) });
     const { Counter } = counters('large', {}, fill);
     const keys = Array.from({ length: 100 }, (_, at) => Counter(`${at}`));
-    const first = await start('a@a.sim', [Counter], { storage: inner });
+    const first = await nodeOnHeap('a@a.sim', [Counter], { storage: inner });
     for (const key of keys) await clock.run(first.call(key, 'fill'));
     await clock.run(first.stop());
-    const node = await start('a@a.sim', [Counter], { storage: { ...inner, open } });
+    const node = await nodeOnHeap('a@a.sim', [Counter], { storage: { ...inner, open } });
     await clock.run(Promise.all(keys.map((key) => node.call(key, 'add'))));
     expect(opens.most).toBeGreaterThan(3);
     expect(opens.most).toBeLessThan(12);
   });
 
   it('a drain of the last node lets the casts run that wait', async () => {
-    const { clock, start, storage } = slowWorld();
+    const { clock, nodeOnHeap, storage } = slowWorld();
     const ran = new Set();
     const { Counter } = counters('counter', {}, (self) => ({ note: () => void ran.add(self.key) }));
-    const node = await start('a@a.sim', [Counter], { storage });
+    const node = await nodeOnHeap('a@a.sim', [Counter], { storage });
     await clock.run(node.call(Counter('warm'), 'get'));
     for (let at = 0; at < 300; at += 1) node.cast(Counter(`${at}`), 'note');
     await clock.run(node.stop({ drain: 20_000 }));
@@ -313,9 +313,12 @@ describe('in a burst of new keys', () => {
   });
 
   it('those that wait follow their shards when the node drains', { tags: 'slow' }, async () => {
-    const { clock, start, storage, Counter } = slowWorld();
+    const { clock, nodeOnHeap, storage, Counter } = slowWorld();
     const options = { storage, discovery: hosts(['a@a.sim', 'b@a.sim']) };
-    const [a, b] = [await start('a@a.sim', [Counter], options), await start('b@a.sim', [Counter], options)];
+    const [a, b] = [
+      await nodeOnHeap('a@a.sim', [Counter], options),
+      await nodeOnHeap('b@a.sim', [Counter], options),
+    ];
     await clock.advance(5_000);
     const clients = Array.from({ length: 800 }, (_, at) => b.client(Counter(`${at}`), { timeout: 30_000 }));
     const first = Promise.all(clients.map((one) => one.add()));
@@ -330,9 +333,9 @@ describe('in a burst of new keys', () => {
 
 describe('the heap after a collection', () => {
   it('shrinks the budget while it is tight, and lets it grow back', async () => {
-    const { start, crawl, collect } = world(12 * MIB);
+    const { nodeOnHeap, crawl, collect } = world(12 * MIB);
     const { Counter, live } = counters();
-    const node = await start('a@a.sim', [Counter]);
+    const node = await nodeOnHeap('a@a.sim', [Counter]);
     await crawl(node, Counter, 700);
     await collect(0.6);
     expect(live.size).toBe(700);
@@ -344,12 +347,12 @@ describe('the heap after a collection', () => {
   });
 
   it('refuses the calls of a burst that still wait for their start when it has become full', async () => {
-    const { clock, start, collect } = world();
+    const { clock, nodeOnHeap, collect } = world();
     const { Counter, live } = counters('counter', { idleTimeout: Number.POSITIVE_INFINITY });
     const real = memory();
     const open = (key: string) =>
       new Promise<void>((resolve) => clock.setTimeout(resolve, 500)).then(() => real.open(key));
-    const node = await start('a@a.sim', [Counter], { storage: { ...real, open } });
+    const node = await nodeOnHeap('a@a.sim', [Counter], { storage: { ...real, open } });
     await clock.advance(1_000);
     const get = (at: number) => node.client(Counter(`${at}`), { timeout: 60_000 }).get();
     const all = Promise.allSettled(Array.from({ length: 300 }, (_, at) => get(at)));
@@ -362,11 +365,11 @@ describe('the heap after a collection', () => {
   });
 
   it('refuses calls to new keys from any node as not run while it is full, and serves the others', async () => {
-    const { clock, start, crawl, collect, logged } = world();
+    const { clock, nodeOnHeap, crawl, collect, logged } = world();
     const { Counter, live } = counters('counter', { idleTimeout: Number.POSITIVE_INFINITY });
     const discovery = hosts(['a@a.sim', 'b@a.sim']);
-    const node = await start('a@a.sim', [Counter], { discovery });
-    const other = await start('b@a.sim', [], { discovery });
+    const node = await nodeOnHeap('a@a.sim', [Counter], { discovery });
+    const other = await nodeOnHeap('b@a.sim', [], { discovery });
     await crawl(other, Counter, 1, 'old');
     await collect(0.9);
     for (const caller of [node, other])

@@ -4,6 +4,7 @@ import { shardOf } from '../../../../../src/durable/storage/contract/shards.ts';
 import { actor, entity, hosts, limiter, memory, type Node } from '../../../../../src/index.ts';
 import { SimCluster } from '../../../../../src/testing/index.ts';
 import { warningsTo } from '../../../../support/output.ts';
+import { startEach } from '../../../../support/simulated.ts';
 import { type Any, MINUTE, SECOND } from '../../tasks/world.ts';
 
 const [A, B] = ['a@a.sim', 'b@b.sim'];
@@ -58,17 +59,21 @@ function world() {
   const Job = jobOn('');
   const note = (_: string, { area, code }: Any) => area === 'process' && codes.push(code);
   const log = warningsTo(note);
-  const start = (name: string, all = [A, B]) =>
-    cluster.start(name, { entities: [jobOn(name), Gate], storage, discovery: hosts(all), log });
+  const host = (name: string, all = [A, B]) => ({
+    entities: [jobOn(name), Gate],
+    storage,
+    discovery: hosts(all),
+    log,
+  });
   const job = (node: Node, key: string, options = {}): Any => node.client(Job(key), options);
   return {
     cluster,
     begun,
     codes,
-    start,
+    host,
     job,
     repeated: () => begun.length - new Set(begun.map(({ step }) => step)).size,
-    startAll: (node: Node, keys: string[], ...args: unknown[]) =>
+    runJobs: (node: Node, keys: string[], ...args: unknown[]) =>
       cluster.run(Promise.all(keys.map((key) => job(node, key).start(...args)))),
     statuses: async (node: Node, keys: string[]) =>
       new Set(await cluster.run(Promise.all(keys.map((key) => job(node, key).status())))),
@@ -77,11 +82,7 @@ function world() {
       for (let at = 0; ; at += 1)
         if ((await cluster.run(node.locate(Job(`k${at}`)))).node === node.name) return `k${at}`;
     },
-    async pair() {
-      const nodes = [await start(A), await start(B)] as const;
-      await cluster.advance(10 * SECOND);
-      return nodes;
-    },
+    pair: () => startEach(cluster, [A, B], (name) => host(name), 10 * SECOND),
     [Symbol.dispose]: () => cluster.dispose(),
   };
 }
@@ -90,7 +91,7 @@ describe('a drain', () => {
   it('begins no step, answers calls, and lets the running steps end', async () => {
     using w = world();
     const [a, b] = await w.pair();
-    await w.startAll(a, list(20), [12 * SECOND, 12 * SECOND]);
+    await w.runJobs(a, list(20), [12 * SECOND, 12 * SECOND]);
     await w.cluster.advance(SECOND);
     const [stopped, startMs] = [b.stop(DRAIN), w.cluster.clock.nowMs()];
     await w.cluster.advance(5 * SECOND);
@@ -105,19 +106,19 @@ describe('a drain', () => {
 
   it('of the only node waits for its steps, which may call its actors', async () => {
     using w = world();
-    const a = await w.start(A, [A]);
+    const a = await w.cluster.start(A, w.host(A, [A]));
     a.spawn(
       actor('helper', () => ({ help: () => 1 })),
       [],
       { name: 'helper' },
     );
-    await w.startAll(a, ['1'], [12 * SECOND], { helper: 'helper' });
-    await w.startAll(a, ['2'], [SECOND, SECOND]);
+    await w.runJobs(a, ['1'], [12 * SECOND], { helper: 'helper' });
+    await w.runJobs(a, ['2'], [SECOND, SECOND]);
     await w.cluster.advance(100);
     await w.cluster.run(a.stop(DRAIN));
     await w.cluster.stop(A);
     expect(w.begun.map(({ step }) => step)).toEqual(['1 0', '2 0']);
-    const next = await w.start(A, [A]);
+    const next = await w.cluster.start(A, w.host(A, [A]));
     await w.cluster.advance(MINUTE);
     expect([w.begun.length, await w.statuses(next, ['1', '2']), w.codes]).toEqual([3, new Set(['done']), []]);
   });
@@ -128,7 +129,7 @@ describe('a drain', () => {
   ])('aborts and logs a step %s, and the other host repeats it', async (_, options) => {
     using w = world();
     const [, b] = await w.pair();
-    await w.startAll(b, [await w.keyOn(b)], [10 * MINUTE]);
+    await w.runJobs(b, [await w.keyOn(b)], [10 * MINUTE]);
     await w.cluster.advance(SECOND);
     await w.cluster.run(b.stop(options));
     await w.cluster.advance(5 * SECOND);
@@ -139,8 +140,8 @@ describe('a drain', () => {
     using w = world();
     const [a, b] = await w.pair();
     const key = await w.keyOn(b);
-    await w.startAll(a, [neighbourOf(key)], [20 * SECOND]);
-    await w.startAll(a, [key], [SECOND, SECOND]);
+    await w.runJobs(a, [neighbourOf(key)], [20 * SECOND]);
+    await w.runJobs(a, [key], [SECOND, SECOND]);
     await w.cluster.advance(100);
     const stopped = b.stop(DRAIN);
     await w.cluster.advance(3 * SECOND);
@@ -154,7 +155,7 @@ describe('a drain', () => {
     using w = world();
     const [a, b] = await w.pair();
     const [key, parent] = [await w.keyOn(b), await w.keyOn(a)];
-    await w.startAll(a, [neighbourOf(key)], [20 * SECOND]);
+    await w.runJobs(a, [neighbourOf(key)], [20 * SECOND]);
     await w.cluster.advance(100);
     const stopped = b.stop(DRAIN);
     await w.cluster.advance(2 * SECOND);
@@ -168,12 +169,12 @@ describe('a drain', () => {
 
   it('of the only node aborts no step if another host starts meanwhile', async () => {
     using w = world();
-    const a = await w.start(A);
-    await w.startAll(a, list(8), [12 * SECOND, SECOND]);
+    const a = await w.cluster.start(A, w.host(A));
+    await w.runJobs(a, list(8), [12 * SECOND, SECOND]);
     await w.cluster.advance(100);
     const stopped = a.stop(DRAIN);
     await w.cluster.advance(SECOND);
-    const b = await w.start(B);
+    const b = await w.cluster.start(B, w.host(B));
     await w.cluster.run(stopped);
     await w.cluster.advance(5 * SECOND);
     expect([w.begun.length, await w.statuses(b, list(8)), w.codes]).toEqual([16, new Set(['done']), []]);
@@ -190,7 +191,7 @@ describe('a drain', () => {
 
   it('of the only node pauses a long child whose caller has left', async () => {
     using w = world();
-    const a = await w.start(A, [A]);
+    const a = await w.cluster.start(A, w.host(A, [A]));
     const answer = w
       .job(a, 'parent', { timeout: 15 * SECOND })
       .run([12 * SECOND], { child: 'child', childTimes: Array(30).fill(7 * SECOND) });
@@ -212,12 +213,12 @@ describe('a drain', () => {
 
   it("of the only node keeps the order of a limiter's queue, and leaves no permit behind", async () => {
     using w = world();
-    const a = await w.start(A, [A]);
-    await w.startAll(a, ['long'], [10 * SECOND]);
-    for (const key of list(8)) await w.startAll(a, [key], [SECOND], { isLimited: true });
+    const a = await w.cluster.start(A, w.host(A, [A]));
+    await w.runJobs(a, ['long'], [10 * SECOND]);
+    for (const key of list(8)) await w.runJobs(a, [key], [SECOND], { isLimited: true });
     await w.cluster.run(a.stop(DRAIN));
     await w.cluster.stop(A);
-    await w.start(A, [A]);
+    await w.cluster.start(A, w.host(A, [A]));
     await w.cluster.advance(15 * SECOND);
     const order = w.begun.slice(1).map(({ step }) => Number.parseInt(step, 10));
     // The next waiter gets the returned permit before its holder can ask again.
@@ -228,9 +229,9 @@ describe('a drain', () => {
     using w = world();
     const [a, b] = await w.pair();
     const [paused, other] = [await w.keyOn(b), await w.keyOn(a)];
-    await w.startAll(a, [neighbourOf(paused)], [25 * SECOND]);
+    await w.runJobs(a, [neighbourOf(paused)], [25 * SECOND]);
     for (const key of [neighbourOf(other), paused, other])
-      await w.startAll(a, [key], [SECOND], { isLimited: true });
+      await w.runJobs(a, [key], [SECOND], { isLimited: true });
     const stopped = b.stop(DRAIN);
     await w.cluster.advance(5 * SECOND);
     expect(await w.statuses(a, [other])).toEqual(new Set(['done']));
@@ -243,8 +244,8 @@ describe('a drain', () => {
 describe('a rebalance', () => {
   it('gives a new host its share of the busy keys, and repeats no step', async () => {
     using w = world();
-    await w.startAll(await w.start(A), list(60), Array(10).fill(5 * SECOND));
-    await w.start(B);
+    await w.runJobs(await w.cluster.start(A, w.host(A)), list(60), Array(10).fill(5 * SECOND));
+    await w.cluster.start(B, w.host(B));
     await w.cluster.advance(70 * SECOND);
     const onNewHost = w.begun.filter(({ step, host }) => step.endsWith(' 9') && host === B);
     expect(onNewHost.length).toBeGreaterThan(15);
@@ -253,10 +254,10 @@ describe('a rebalance', () => {
 
   it('leaves a shard that stays busy where it is, and pauses it for at most 15 s in five minutes', async () => {
     using w = world();
-    const a = await w.start(A);
-    await w.startAll(a, list(8), [30 * MINUTE]);
-    await w.startAll(a, list(8).map(neighbourOf), Array(200).fill(SECOND));
-    await w.start(B);
+    const a = await w.cluster.start(A, w.host(A));
+    await w.runJobs(a, list(8), [30 * MINUTE]);
+    await w.runJobs(a, list(8).map(neighbourOf), Array(200).fill(SECOND));
+    await w.cluster.start(B, w.host(B));
     await w.cluster.advance(280 * SECOND);
     const pausedMs = list(8).map((key) => {
       const times = w.begun

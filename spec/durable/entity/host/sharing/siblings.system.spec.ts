@@ -65,8 +65,7 @@ const KEYS = Array.from({ length: 40 }, (_, n) => `k${n}`);
 const OTHER_COOKIE = { cookie: 'another-cookie-of-the-tests' };
 const NO_EPMD = { epmd: { mode: 'off' } } as const;
 
-const start = (options = {}) =>
-  nodes.start({ entities: [Till], storage: local(data), ...NO_EPMD, ...options });
+const sibling = (options = {}) => ({ entities: [Till], storage: local(data), ...NO_EPMD, ...options });
 const till = (node: Node, key = 'a', timeout = 60_000) => node.client(Till(key), { timeout });
 const ownersOn = async (node: Node) =>
   new Set(await Promise.all(KEYS.map(async (key) => (await node.locate(Till(key))).node)));
@@ -99,9 +98,9 @@ const BACKENDS = [
 for (const { name, make } of BACKENDS)
   describe(`hosts of one ${name}`, slowIf(name === 'sqlite()'), () => {
     it("see each other's writes, and leave no list behind", async () => {
-      const first = await start({ storage: make() });
+      const first = await nodes.start(sibling({ storage: make() }));
       await till(first).add();
-      await till(await start({ storage: make() })).add();
+      await till(await nodes.start(sibling({ storage: make() }))).add();
       expect(await till(first).read()).toBe(2);
       await nodes.close();
       expect(readdirSync(root, { recursive: true }).join()).not.toContain('-hosts');
@@ -109,7 +108,7 @@ for (const { name, make } of BACKENDS)
 
     it('neither join nor await a host with join: false, which is listed', async () => {
       for (const join of [false, true, false]) {
-        const node = await start({ storage: make({ join }) });
+        const node = await nodes.start(sibling({ storage: make({ join }) }));
         await till(node).add();
         expect(node.nodes()).toEqual([]);
       }
@@ -119,9 +118,9 @@ for (const { name, make } of BACKENDS)
     });
 
     it('leave the keys to the earlier host if they cannot join, until that host ends', async () => {
-      const first = await start({ storage: make() });
+      const first = await nodes.start(sibling({ storage: make() }));
       await till(first).add();
-      const second = await start({ storage: make(), ...OTHER_COOKIE });
+      const second = await nodes.start(sibling({ storage: make(), ...OTHER_COOKIE }));
       const reason = new RegExp(`process ${process.pid} .* cannot be joined: .*cookie`);
       await nodes.logged(reason);
       await expect(till(second, 'a', 300).add()).rejects.toThrow(reason);
@@ -134,7 +133,7 @@ for (const { name, make } of BACKENDS)
       const list = name === 'sqlite()' ? join(root, '.data-hosts') : join(data, '.keys-hosts');
       mkdirSync(dirname(list), { recursive: true });
       symlinkSync(list, list);
-      const node = await start({ storage: make() });
+      const node = await nodes.start(sibling({ storage: make() }));
       await nodes.logged(/ELOOP/, 'HOST_LIST_UNUSABLE');
       await expect(till(node, 'a', 300).add()).rejects.toThrow(/cannot list itself in .*ELOOP/);
       unlinkSync(list);
@@ -143,7 +142,7 @@ for (const { name, make } of BACKENDS)
 
     it('give their keys up while they cannot list themselves again', async () => {
       const list = name === 'sqlite()' ? join(root, '.data-hosts') : join(data, '.keys-hosts');
-      const node = await start({ storage: make() });
+      const node = await nodes.start(sibling({ storage: make() }));
       await till(node).add();
       // A folder in the place of the draft fails each write of the entry, as a full disk does.
       const [entry] = readdirSync(list).filter((file) => !file.includes('.'));
@@ -179,11 +178,11 @@ async function freeze(pid: number): Promise<void> {
 describe('a newcomer', () => {
   // The smallest name coordinates.
   slowExcept(it, 0).each(['a', 'z'])('named %s takes keys only from a host that leaves', async (name) => {
-    const server = await start({ name: nodes.name('m') });
-    const script = await start({ name: nodes.name(name) });
+    const server = await nodes.named('m', sibling());
+    const script = await nodes.named(name, sibling());
     await nodes.logged(/^joined process/);
     // This rebalance would give the script its share too.
-    const worker = await start({ name: nodes.name('n'), entityWeight: 1 });
+    const worker = await nodes.named('n', sibling({ entityWeight: 1 }));
     const sharers = new Set([server.name, worker.name]);
     await expect.poll(() => ownersOn(script)).toEqual(sharers);
     await Promise.all(KEYS.map((key) => till(script, key).add()));
@@ -192,7 +191,7 @@ describe('a newcomer', () => {
   });
 
   it("that coordinates and is killed leaves the server's steps running", async () => {
-    const server = await start({ name: nodes.name('z') });
+    const server = await nodes.named('z', sibling());
     await Promise.all(KEYS.map((key) => till(server, key).audit()));
     await expect.poll(() => steps).toBe(KEYS.length);
     const script = await startProcess();
@@ -203,7 +202,7 @@ describe('a newcomer', () => {
   });
 
   it.each([0, 1])('gets its share when node %i calls connect()', async (caller) => {
-    const pair = [await start(), await start()];
+    const pair = [await nodes.start(sibling()), await nodes.start(sibling())];
     await pair[caller].connect(pair[1 - caller].name);
     await expect.poll(() => ownersOn(pair[0])).toEqual(new Set(pair.map(({ name }) => name)));
   });
@@ -215,31 +214,31 @@ describe('a newcomer', () => {
       return { ping: () => true };
     });
     const Mailer = actor('mailer', () => ({}));
-    const first = await start({ entities: [Till, Clock] });
+    const first = await nodes.start(sibling({ entities: [Till, Clock] }));
     await first.global.register('mailer', first.spawn(Mailer));
     await first.call(Clock(), 'ping');
-    const second = await start({ entities: [Till, Clock] });
+    const second = await nodes.start(sibling({ entities: [Till, Clock] }));
     expect(second.global.whereis('mailer')?.node).toBe(first.name);
     await second.call(Clock(), 'ping');
     expect(setups).toBe(1);
   });
 
   it('joins through a link, but not from a copy or with other entities', async () => {
-    const server = await start();
+    const server = await nodes.start(sibling());
     await till(server).add();
     execFileSync('cp', ['-a', data, join(root, 'copy')]);
     symlinkSync(data, join(root, 'link'));
-    expect(await till(await start({ storage: local(join(root, 'copy')) })).add()).toBe(2);
-    await start({ entities: [entity('shelf', { state: {} }, () => ({}))] });
-    const linked = await start({ storage: local(join(root, 'link')) });
+    expect(await till(await nodes.start(sibling({ storage: local(join(root, 'copy')) }))).add()).toBe(2);
+    await nodes.start(sibling({ entities: [entity('shelf', { state: {} }, () => ({}))] }));
+    const linked = await nodes.start(sibling({ storage: local(join(root, 'link')) }));
     expect(await till(linked).read()).toBe(1);
     expect(server.nodes()).toEqual([linked.name]);
   });
 
   it('is found although somebody has deleted the list', async () => {
-    const first = await start();
+    const first = await nodes.start(sibling());
     rmSync(join(data, '.keys-hosts'), { recursive: true });
-    const second = await start();
+    const second = await nodes.start(sibling());
     await expect.poll(() => first.nodes()).toEqual([second.name]);
   });
 });
@@ -254,7 +253,7 @@ describe('a host of local() that cannot join', () => {
     const first = await startProcess(one);
     await first.ask('add');
     const [{ pid }] = await livingHosts(join(data, 'keys'));
-    const second = await start({ ...other, admin: {} });
+    const second = await nodes.start(sibling({ ...other, admin: {} }));
     const reason = new RegExp(`process ${pid} .* cannot be joined: .*${why}`);
     await nodes.logged(reason);
     await expect(till(second, 'a', 300).add()).rejects.toThrow(reason);
@@ -271,7 +270,9 @@ describe('a host of local() that cannot join', () => {
       }));
     const addIn = async (folder: string) => {
       const Shelf = shelfIn(folder);
-      return (await start({ entities: [Till, Shelf] })).client(Shelf('a'), { timeout: 60_000 }).add();
+      return (await nodes.start(sibling({ entities: [Till, Shelf] })))
+        .client(Shelf('a'), { timeout: 60_000 })
+        .add();
     };
     expect([await addIn('live'), await addIn('live'), await addIn('drill')]).toEqual([1, 2, 1]);
     await nodes.logged(/the two keep shelf in different storages/);
@@ -280,7 +281,7 @@ describe('a host of local() that cannot join', () => {
   it('takes no keys while an earlier entry cannot be read', async () => {
     const entry = join(data, '.keys-hosts', '1_0123456789abcdef');
     mkdirSync(entry, { recursive: true });
-    const node = await start();
+    const node = await nodes.start(sibling());
     await expect(till(node, 'a', 300).add()).rejects.toThrow(/cannot find out whether .*EISDIR/);
     rmSync(entry, { recursive: true });
     expect(await till(node, 'b').add()).toBe(1);
@@ -291,7 +292,7 @@ describe('a host of local() that cannot join', () => {
     await first.ask('add');
     const [{ pid }] = await livingHosts(join(data, 'keys'));
     await freeze(pid);
-    const added = till(await start()).add();
+    const added = till(await nodes.start(sibling())).add();
     await nodes.logged(new RegExp(`gets no keys, because process ${pid} `));
     process.kill(pid, 'SIGCONT');
     expect([await added, await first.ask('read')]).toEqual([2, '2']);
@@ -301,7 +302,7 @@ describe('a host of local() that cannot join', () => {
     await (await startProcess()).ask('add');
     const [{ pid, node }] = await livingHosts(join(data, 'keys'));
     await freeze(pid);
-    const { global } = await start();
+    const { global } = await nodes.start(sibling());
     const outcome = await global.setLock('migration', { timeout: 100 }).catch(String);
     process.kill(pid, 'SIGCONT');
     expect(outcome).toContain(`no connection to ${node}`);
@@ -319,7 +320,7 @@ describe('a host of local() that cannot join', () => {
     const [{ pid, id }] = await livingHosts(join(data, 'keys'));
     await freeze(pid);
     writeFileSync(join(data, '.keys-hosts', id), '');
-    const second = await start();
+    const second = await nodes.start(sibling());
     await till(second).add();
     process.kill(pid, 'SIGCONT');
     await nodes.logged(/gets no keys/);
@@ -347,12 +348,12 @@ it('a step whose result arrives while its leaving host is busy is not repeated',
       run();
     }, ms);
   };
-  const first = await start({ entities: [Job], env: { ...env, clock } });
+  const first = await nodes.start(sibling({ entities: [Job], env: { ...env, clock } }));
   await first.call(Job('a'), 'start');
   await expect.poll(() => steps).toBe(1);
   isStopping = true;
   await first.stop();
-  const second = await start({ entities: [Job] });
+  const second = await nodes.start(sibling({ entities: [Job] }));
   await expect.poll(() => second.call(Job('a'), 'status')).toBe('done');
   expect(steps).toBe(1);
 });
@@ -402,7 +403,7 @@ it('a worker thread that was terminated keeps nobody waiting', async () => {
   });
   await expect.poll(() => livingHosts(join(data, 'keys'))).toHaveLength(1);
   await worker.terminate();
-  expect(await till(await start()).add()).toBe(1);
+  expect(await till(await nodes.start(sibling())).add()).toBe(1);
 });
 
 const CONTAINER = [

@@ -67,10 +67,10 @@ async function newServer(): Promise<PostgresServer> {
 }
 
 it('a second node with its own folder stops, and names both folders', async () => {
-  const start = (folder: string) => nodes.start({ entities: [Account], storage: local(join(root, folder)) });
-  const first = await start('one');
+  const hostIn = (folder: string) => ({ entities: [Account], storage: local(join(root, folder)) });
+  const first = await nodes.start(hostIn('one'));
   await callAll(first, 'deposit');
-  const second = await start('two');
+  const second = await nodes.start(hostIn('two'));
   await second.connect(first.name);
   await expect(callAll(second, 'deposit')).rejects.toThrow(/two different storages: .*two on .*one on /);
   expect([hasStopped(first), hasStopped(second)]).toEqual([false, true]);

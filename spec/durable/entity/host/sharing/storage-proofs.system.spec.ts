@@ -4,7 +4,7 @@ import { copies, entity, hosts, memory, type Node, type Storage, states } from '
 import { SimCluster } from '../../../../../src/testing/index.ts';
 import { naming } from '../../../../support/messages.ts';
 import { seedsFor } from '../../../../support/seeds.ts';
-import { useCluster } from '../../../../support/simulated.ts';
+import { startAll, startEach, useCluster } from '../../../../support/simulated.ts';
 import { slowExcept } from '../../../../support/slow.ts';
 import { jsonStorage } from '../../../storage/storage-backends.ts';
 import { outcome } from '../../controlled.ts';
@@ -25,13 +25,12 @@ const Cache = counter('cache').with({ storage: copies(2) });
 const full = (name: string): string => `${name}@${name}.sim`;
 const at = (place: string): Storage => ({ ...jsonStorage(), place });
 /** The node finds the nodes `peers`, and no others. */
-const start = (name: string, storage: Storage | undefined, peers: string[] = [], options = {}) =>
-  cluster.start(full(name), {
-    entities: storage ? [Stock] : [],
-    storage,
-    discovery: peers.length > 0 ? hosts(peers.map(full)) : {},
-    ...options,
-  });
+const optionsFor = (storage: Storage | undefined, peers: string[] = [], options = {}) => ({
+  entities: storage ? [Stock] : [],
+  storage,
+  discovery: peers.length > 0 ? hosts(peers.map(full)) : {},
+  ...options,
+});
 const addAll = async (node: Node) =>
   new Set(await cluster.run(Promise.all(KEYS.map((key) => node.client(Stock(key)).add()))));
 const hostsOf = async (node: Node) =>
@@ -68,9 +67,9 @@ function watched(inner = memory()) {
 
 describe('a starting node', () => {
   it('stops if it reaches only hosts of another storage, and says what to do', async () => {
-    const old = await start('b', at('/srv/one'));
+    const old = await cluster.start('b', optionsFor(at('/srv/one')));
     await addAll(old);
-    const newcomer = await start('a', at('/srv/two'), ['b']);
+    const newcomer = await cluster.start('a', optionsFor(at('/srv/two'), ['b']));
     const call = outcome(newcomer.client(Stock('k0')).add());
     await cluster.advance(5_000);
     expect([hasStopped(old), hasStopped(newcomer)]).toEqual([false, true]);
@@ -92,8 +91,8 @@ describe('a starting node', () => {
   });
 
   it('gives the reason of its stop to all that the program asks of it later', async () => {
-    await addAll(await start('a', at('/srv/one')));
-    const newcomer = await start('b', at('/srv/two'), ['a']);
+    await addAll(await cluster.start('a', optionsFor(at('/srv/one'))));
+    const newcomer = await cluster.start('b', optionsFor(at('/srv/two'), ['a']));
     const waiting = outcome(newcomer.joined({ nodes: 5 }));
     await cluster.advance(5_000);
     const reason = '/srv/two on b@b.sim, and /srv/one on a@a.sim';
@@ -105,9 +104,9 @@ describe('a starting node', () => {
   });
 
   it('is no longer one after a minute with its shards, even without a call', async () => {
-    const idle = await start('b', memory());
+    const idle = await cluster.start('b', optionsFor(memory()));
     await cluster.advance(70_000);
-    const laptop = await start('a', memory());
+    const laptop = await cluster.start('a', optionsFor(memory()));
     await addAll(laptop);
     await cluster.run(laptop.connect(idle.name));
     await cluster.advance(20_000);
@@ -117,10 +116,10 @@ describe('a starting node', () => {
 
   it('does not bind a node without entities to its storage if it stops', async () => {
     const options = { registry: false };
-    const production = await start('a', at('/srv/one'), [], options);
+    const production = await cluster.start('a', optionsFor(at('/srv/one'), [], options));
     await addAll(production);
-    const wrong = await start('b', at('/srv/two'), [], options);
-    const web = await start('web', undefined, ['b'], options);
+    const wrong = await cluster.start('b', optionsFor(at('/srv/two'), [], options));
+    const web = await cluster.start('web', optionsFor(undefined, ['b'], options));
     await cluster.advance(3_000);
     await cluster.run(wrong.connect(production.name));
     await cluster.advance(5_000);
@@ -129,8 +128,8 @@ describe('a starting node', () => {
   });
 
   it('runs no key of the shards that it took before connect()', async () => {
-    await addAll(await start('a', memory()));
-    const newcomer = await start('b', memory());
+    await addAll(await cluster.start('a', optionsFor(memory())));
+    const newcomer = await cluster.start('b', optionsFor(memory()));
     await cluster.advance(2_000);
     await cluster.run(newcomer.connect(full('a')));
     await expect(addAll(newcomer)).rejects.toThrow('two different storages');
@@ -138,9 +137,12 @@ describe('a starting node', () => {
 
   it('goes on beside a host of another storage if it also reaches one of its own', async () => {
     const storage = memory();
-    const [own, foreign] = [await start('c', storage), await start('a', memory())];
+    const [own, foreign] = [
+      await cluster.start('c', optionsFor(storage)),
+      await cluster.start('a', optionsFor(memory())),
+    ];
     for (const node of [own, own, foreign]) await addAll(node);
-    const newcomer = await start('b', storage, ['a', 'c']);
+    const newcomer = await cluster.start('b', optionsFor(storage, ['a', 'c']));
     await cluster.advance(20_000);
     expect(await addAll(newcomer)).toEqual(new Set([3]));
     expect(await hostsOf(newcomer)).toEqual(['b', 'c']);
@@ -150,9 +152,9 @@ describe('a starting node', () => {
     ['a', 'b'],
     ['b', 'a'],
   ])('stops if it reaches only an earlier starting node, which goes on: %s, then %s', async (one, other) => {
-    const earlier = await start(one, memory(), [other]);
+    const earlier = await cluster.start(one, optionsFor(memory(), [other]));
     await cluster.advance(10);
-    const later = await start(other, memory(), [one]);
+    const later = await cluster.start(other, optionsFor(memory(), [one]));
     await cluster.advance(10_000);
     expect([hasStopped(earlier), hasStopped(later)]).toEqual([false, true]);
     expect(await addAll(earlier)).toEqual(new Set([1]));
@@ -161,8 +163,8 @@ describe('a starting node', () => {
   it('stops if only one of its two storages differs', async () => {
     const storage = memory();
     const options = () => ({ entities: [Stock, Cart.with({ storage: jsonStorage() })] });
-    await addAll(await start('a', storage, [], options()));
-    const newcomer = await start('b', storage, ['a'], options());
+    await addAll(await cluster.start('a', optionsFor(storage, [], options())));
+    const newcomer = await cluster.start('b', optionsFor(storage, ['a'], options()));
     await cluster.advance(5_000);
     expect(hasStopped(newcomer)).toBe(true);
     expect(logged('b@b.sim stops, because cart has two')).toHaveLength(1);
@@ -175,12 +177,12 @@ describe('a starting node', () => {
       if (isCopying) await copy.save(key, state, (await copy.open(key)).token, details);
     };
     let isCopying = true;
-    await addAll(await start('a', { ...inner, save }));
-    const twin = await start('b', { ...inner, save }, ['a']);
+    await addAll(await cluster.start('a', optionsFor({ ...inner, save })));
+    const twin = await cluster.start('b', optionsFor({ ...inner, save }, ['a']));
     await cluster.advance(3_000);
     await cluster.drain(twin.name);
     isCopying = false;
-    const again = await start('b', copy, ['a']);
+    const again = await cluster.start('b', optionsFor(copy, ['a']));
     await cluster.advance(5_000);
     expect(hasStopped(again)).toBe(true);
   });
@@ -190,10 +192,10 @@ describe('an open proof', () => {
   it.each(['a', 'b'])('keeps the newcomer from keys while the storage of %s is down', async (name) => {
     const inner = memory();
     const disks = { a: watched(inner), b: watched(inner) };
-    const old = await start('b', disks.b.storage);
+    const old = await cluster.start('b', optionsFor(disks.b.storage));
     await addAll(old);
     disks[name as 'a' | 'b'].isDown = true;
-    const newcomer = await start('a', disks.a.storage, ['b']);
+    const newcomer = await cluster.start('a', optionsFor(disks.a.storage, ['b']));
     await cluster.advance(30_000);
     await expect(addAll(newcomer)).rejects.toThrow(/b@b.sim has not yet proven .*the disk is gone/);
     expect(logged('STORAGE_JOIN_FAILED')).toEqual([
@@ -207,10 +209,10 @@ describe('an open proof', () => {
 
   it('ends on a slow storage, and no key runs twice meanwhile', async () => {
     const disk = watched();
-    const old = await start('b', disk.storage);
+    const old = await cluster.start('b', optionsFor(disk.storage));
     await addAll(old);
     disk.delayMs = 10_000;
-    const newcomer = await start('a', disk.storage, ['b']);
+    const newcomer = await cluster.start('a', optionsFor(disk.storage, ['b']));
     const calls = KEYS.map((key) => newcomer.client(Stock(key), { timeout: 200_000 }).add());
     await cluster.advance(25_000);
     expect(await hostsOf(old)).toEqual(['b']);
@@ -223,7 +225,10 @@ describe('an open proof', () => {
   it('with a starting node whose storage is down holds up no other starting node', async () => {
     const inner = memory();
     const broken = Object.assign(watched(inner), { isDown: true });
-    const [, able] = [await start('a', broken.storage, ['b']), await start('b', inner, ['a'])];
+    const [, able] = [
+      await cluster.start('a', optionsFor(broken.storage, ['b'])),
+      await cluster.start('b', optionsFor(inner, ['a'])),
+    ];
     await cluster.advance(15_000);
     expect(await hostsOf(able)).toEqual(['b']);
   });
@@ -233,16 +238,16 @@ describe('an open proof', () => {
     let losses = 2;
     const save: Storage['save'] = async (key, ...rest) =>
       key.startsWith('beamish.place.') && losses-- > 0 ? undefined : await inner.save(key, ...rest);
-    await addAll(await start('a', { ...inner, save }));
-    const newcomer = await start('b', { ...inner, save }, ['a']);
+    await addAll(await cluster.start('a', optionsFor({ ...inner, save })));
+    const newcomer = await cluster.start('b', optionsFor({ ...inner, save }, ['a']));
     await cluster.advance(20_000);
     expect(await hostsOf(newcomer)).toEqual(['a', 'b']);
   });
 });
 
 slowExcept(describe, 0).each(['fails', 'hangs'] as const)('while a storage %s', (how) => {
-  const mixed = (name: string, storage: Storage, peers: string[]) =>
-    start(name, undefined, peers, { entities: [Stock.with({ storage }), Room, Cache] });
+  const mixed = (storage: Storage, peers: string[]) =>
+    optionsFor(undefined, peers, { entities: [Stock.with({ storage }), Room, Cache] });
   const brokenDisk = (inner: Storage) =>
     Object.assign(watched(inner), how === 'fails' ? { isDown: true } : { delayMs: 25_000, isDown: true });
   const repair = (disk: object) => Object.assign(disk, { isDown: false, delayMs: 0 });
@@ -253,8 +258,8 @@ slowExcept(describe, 0).each(['fails', 'hangs'] as const)('while a storage %s', 
   it('hosts that start together share their other entities, and the stored ones when it is back', async () => {
     const disk = brokenDisk(memory());
     const names = [...'abc'];
-    const nodes = await Promise.all(names.map((name) => mixed(name, disk.storage, names)));
-    nodes.push(await start('web', undefined, names));
+    const nodes = await startAll(cluster, names, () => mixed(disk.storage, names));
+    nodes.push(await cluster.start('web', optionsFor(undefined, names)));
     await cluster.advance(8_000);
     const rooms = await roomsOf(nodes[0]!);
     expect(new Set(rooms).size).toBe(3);
@@ -274,8 +279,8 @@ slowExcept(describe, 0).each(['fails', 'hangs'] as const)('while a storage %s', 
   it('the entities of a second storage run', async () => {
     const disk = brokenDisk(memory());
     const entities = [Stock, Cart.with({ storage: jsonStorage() })];
-    const nodes = await Promise.all(
-      [...'ab'].map((name) => start(name, disk.storage, ['a', 'b'], { entities })),
+    const nodes = await startAll(cluster, ['a', 'b'], () =>
+      optionsFor(disk.storage, ['a', 'b'], { entities }),
     );
     await cluster.advance(8_000);
     for (const [at, node] of nodes.entries())
@@ -283,10 +288,10 @@ slowExcept(describe, 0).each(['fails', 'hangs'] as const)('while a storage %s', 
   });
 
   it('a newcomer on a copy shares the other entities, and never touches the stored ones', async () => {
-    const production = await mixed('b', at('/srv/one'), []);
+    const production = await cluster.start('b', mixed(at('/srv/one'), []));
     await addAll(production);
     const disk = brokenDisk(at('/srv/two'));
-    const newcomer = await mixed('a', disk.storage, ['b']);
+    const newcomer = await cluster.start('a', mixed(disk.storage, ['b']));
     await cluster.advance(20_000);
     const rooms = await roomsOf(newcomer);
     expect(new Set(rooms).size).toBe(2);
@@ -304,9 +309,9 @@ slowExcept(describe, 0).each(['fails', 'hangs'] as const)('while a storage %s', 
   });
 
   it('a newcomer on a copy that has run no key stops when it is back', async () => {
-    await addAll(await start('b', at('/srv/one')));
+    await addAll(await cluster.start('b', optionsFor(at('/srv/one'))));
     const disk = brokenDisk(at('/srv/two'));
-    const newcomer = await start('a', disk.storage, ['b']);
+    const newcomer = await cluster.start('a', optionsFor(disk.storage, ['b']));
     await cluster.advance(100_000);
     repair(disk);
     await cluster.advance(40_000);
@@ -315,7 +320,7 @@ slowExcept(describe, 0).each(['fails', 'hangs'] as const)('while a storage %s', 
 
   it('only one of two starting hosts with different storages ever runs the stored entities', async () => {
     const disks = [brokenDisk(at('/srv/one')), brokenDisk(at('/srv/two'))];
-    const nodes = await Promise.all([...'ab'].map((name, at) => mixed(name, disks[at]!.storage, ['a', 'b'])));
+    const nodes = await startAll(cluster, ['a', 'b'], (_, at) => mixed(disks[at]!.storage, ['a', 'b']));
     await cluster.advance(8_000);
     await roomsOf(nodes[0]!);
     const calls = nodes.map((node) => outcome(node.client(Stock('k0'), { timeout: 90_000 }).add()));
@@ -327,12 +332,12 @@ slowExcept(describe, 0).each(['fails', 'hangs'] as const)('while a storage %s', 
 
   it('a node without entities reaches the other entities of a host that has restarted', async () => {
     const disk = watched(jsonStorage());
-    const old = await mixed('a', disk.storage, []);
-    const web = await start('web', undefined, ['a']);
+    const old = await cluster.start('a', mixed(disk.storage, []));
+    const web = await cluster.start('web', optionsFor(undefined, ['a']));
     await addAll(web);
     await cluster.run(old.stop());
     const broken = brokenDisk(disk.storage);
-    await mixed('b', broken.storage, ['web']);
+    await cluster.start('b', mixed(broken.storage, ['web']));
     await cluster.advance(5_000);
     expect(new Set(await roomsOf(web))).toEqual(new Set([full('b')]));
     repair(broken);
@@ -341,12 +346,12 @@ slowExcept(describe, 0).each(['fails', 'hangs'] as const)('while a storage %s', 
   });
 
   it('a node without entities does not call a copy when that is back', async () => {
-    const old = await mixed('a', at('/data'), []);
-    const web = await start('web', undefined, ['a']);
+    const old = await cluster.start('a', mixed(at('/data'), []));
+    const web = await cluster.start('web', optionsFor(undefined, ['a']));
     await addAll(web);
     await cluster.run(old.stop());
     const broken = brokenDisk(at('/data'));
-    const laptop = await mixed('b', broken.storage, ['web']);
+    const laptop = await cluster.start('b', mixed(broken.storage, ['web']));
     await cluster.advance(5_000);
     await roomsOf(web);
     const calls = KEYS.map((key) => outcome(web.client(Stock(key), { timeout: 60_000 }).add()));
@@ -360,13 +365,13 @@ slowExcept(describe, 0).each(['fails', 'hangs'] as const)('while a storage %s', 
 it('a host that was with a copy during its outage does not lead production there', async () => {
   const apart = { registry: false };
   const disk = watched(at('/srv/one'));
-  const production = await start('p', disk.storage, [], apart);
-  const web = await start('web', undefined, ['p'], { ...apart, entities: [Room] });
+  const production = await cluster.start('p', optionsFor(disk.storage, [], apart));
+  const web = await cluster.start('web', optionsFor(undefined, ['p'], { ...apart, entities: [Room] }));
   await addAll(web);
-  await addAll(await start('a', at('/srv/two'), [], apart));
+  await addAll(await cluster.start('a', optionsFor(at('/srv/two'), [], apart)));
   const broken = Object.assign(watched(disk.storage), { isDown: true });
   const entities = [Stock.with({ storage: broken.storage }), Room];
-  const late = await start('q', undefined, ['a'], { ...apart, entities });
+  const late = await cluster.start('q', optionsFor(undefined, ['a'], { ...apart, entities }));
   await cluster.advance(8_000);
   await cluster.run(Promise.all([late.connect(production.name), late.connect(web.name)]));
   await cluster.advance(2_000);
@@ -399,8 +404,8 @@ describe('a node without entities, after all hosts have ended,', () => {
 
   it.each(['stop', 'drain', 'crash'])('refuses an earlier copy at the same path: %s', async (end) => {
     const { storage, copy } = copyable();
-    const production = await start('a', storage);
-    const web = await start('web', undefined, ['a']);
+    const production = await cluster.start('a', optionsFor(storage));
+    const web = await cluster.start('web', optionsFor(undefined, ['a']));
     await addAll(web);
     await cluster.advance(5_000);
     const backup = await copy('/data');
@@ -409,7 +414,7 @@ describe('a node without entities, after all hosts have ended,', () => {
       await cluster.advance(1_100);
       cluster.crash(production.name);
     } else await cluster.run(production.stop(end === 'drain' ? { drain: 5_000 } : {}));
-    const restored = await start('b', backup, ['web']);
+    const restored = await cluster.start('b', optionsFor(backup, ['web']));
     await addAll(restored);
     await cluster.advance(20_000);
     await expect(addAll(web)).rejects.toThrow(naming('refused', '/data on b@b.sim', 'writes of a@a.sim'));
@@ -417,46 +422,46 @@ describe('a node without entities, after all hosts have ended,', () => {
       expect.stringMatching(naming('backup', 'restart web@web.sim')),
     ]);
     await cluster.stop(web.name);
-    expect(await addAll(await start('web', undefined, ['b']))).toEqual(new Set([3]));
+    expect(await addAll(await cluster.start('web', optionsFor(undefined, ['b'])))).toEqual(new Set([3]));
   });
 
   it('goes on with a storage that has moved to another address', async () => {
     const { storage, copy } = copyable();
-    const production = await start('a', storage);
-    const web = await start('web', undefined, ['a']);
+    const production = await cluster.start('a', optionsFor(storage));
+    const web = await cluster.start('web', optionsFor(undefined, ['a']));
     await addAll(web);
     await cluster.run(production.stop());
-    await start('b', await copy('db2.example:5432'), ['web']);
+    await cluster.start('b', optionsFor(await copy('db2.example:5432'), ['web']));
     expect(await addAll(web)).toEqual(new Set([2]));
     expect(logged('STORAGE_MISMATCH')).toEqual([]);
   });
 
   it('goes on after states copy', async () => {
     const [source, target] = [at('/data'), at('db.example:5432')];
-    const production = await start('a', source);
-    const web = await start('web', undefined, ['a']);
+    const production = await cluster.start('a', optionsFor(source));
+    const web = await cluster.start('web', optionsFor(undefined, ['a']));
     await addAll(web);
     await cluster.run(production.stop());
     await states(source).copy(target, { entities: ['stock'] });
-    await start('b', target, ['web']);
+    await cluster.start('b', optionsFor(target, ['web']));
     expect(await addAll(web)).toEqual(new Set([2]));
   });
 
   it('goes on if two objects stand for one storage', async () => {
     const storage = jsonStorage();
     const entities = [Stock.with({ storage: watched(storage).storage }), Cart];
-    const old = await start('a', storage, [], { entities });
-    const web = await start('web', undefined, ['a']);
+    const old = await cluster.start('a', optionsFor(storage, [], { entities }));
+    const web = await cluster.start('web', optionsFor(undefined, ['a']));
     await cluster.run(Promise.all([Stock, Cart].map((Counter) => web.client(Counter('k')).add())));
     await cluster.run(old.stop());
-    await start('b', storage, ['web'], { entities });
+    await cluster.start('b', optionsFor(storage, ['web'], { entities }));
     expect(await cluster.run(web.client(Cart('k')).add())).toBe(2);
   });
 
   it('goes on if the hosts of other entities have restarted 100 times beside an idle host', async () => {
     const storage = jsonStorage();
-    const old = await start('a', storage);
-    const web = await start('web', undefined, ['a']);
+    const old = await cluster.start('a', optionsFor(storage));
+    const web = await cluster.start('web', optionsFor(undefined, ['a']));
     await addAll(web);
     await cluster.advance(2_000);
     const stamps = Array.from({ length: 100 }, (_, creation) => `1 worker@worker.sim ${creation} 0`);
@@ -466,23 +471,23 @@ describe('a node without entities, after all hosts have ended,', () => {
       alarm: undefined,
     });
     await cluster.run(old.stop());
-    await start('b', storage, ['web']);
+    await cluster.start('b', optionsFor(storage, ['web']));
     expect(await addAll(web)).toEqual(new Set([2]));
   });
 
   it('goes on with the new memory() of a host that has restarted', async () => {
-    const old = await start('a', memory());
-    const web = await start('web', undefined, ['a']);
+    const old = await cluster.start('a', optionsFor(memory()));
+    const web = await cluster.start('web', optionsFor(undefined, ['a']));
     await addAll(web);
     await cluster.run(old.stop());
-    await start('b', memory(), ['web']);
+    await cluster.start('b', optionsFor(memory(), ['web']));
     expect(await addAll(web)).toEqual(new Set([1]));
   });
 });
 
 describe('nodes that have run keys', () => {
   it('refuse each other, and keep their keys even in a drain', async () => {
-    const [one, other] = [await start('a', memory()), await start('b', memory())];
+    const [one, other] = await startEach(cluster, ['a', 'b'], () => optionsFor(memory()));
     for (const node of [one, other, other]) await addAll(node);
     await cluster.run(one.connect(other.name));
     await cluster.advance(30_000);
@@ -494,8 +499,11 @@ describe('nodes that have run keys', () => {
 
   it('keep a node without entities, also while production restarts', async () => {
     const storage = memory();
-    const [production, laptop] = [await start('b', storage), await start('a', memory())];
-    const web = await start('web', undefined, ['b']);
+    const [production, laptop] = [
+      await cluster.start('b', optionsFor(storage)),
+      await cluster.start('a', optionsFor(memory())),
+    ];
+    const web = await cluster.start('web', optionsFor(undefined, ['b']));
     for (const node of [web, laptop]) await addAll(node);
     await cluster.run(laptop.connect(web.name));
     await cluster.advance(10_000);
@@ -507,9 +515,9 @@ describe('nodes that have run keys', () => {
 
   it('keep a node without entities that meets another storage while no host of production runs', async () => {
     const [storage, options] = [at('/srv/one'), { registry: false }];
-    const production = await start('b', storage, [], options);
-    const laptop = await start('a', at('/home/ada'), [], options);
-    const web = await start('web', undefined, ['b'], options);
+    const production = await cluster.start('b', optionsFor(storage, [], options));
+    const laptop = await cluster.start('a', optionsFor(at('/home/ada'), [], options));
+    const web = await cluster.start('web', optionsFor(undefined, ['b'], options));
     for (const node of [web, web, laptop]) await addAll(node);
     await cluster.run(production.stop({ drain: 5_000 }));
     await cluster.run(laptop.connect(web.name));
@@ -518,15 +526,15 @@ describe('nodes that have run keys', () => {
     expect(logged('STORAGE_MISMATCH')).toEqual([
       expect.stringMatching(/a@a.sim is refused .*\/home\/ada.*writes of b@b.sim.*restart web@web.sim/),
     ]);
-    await start('c', storage, ['web'], options);
+    await cluster.start('c', optionsFor(storage, ['web'], options));
     await cluster.advance(5_000);
     expect(await addAll(web)).toEqual(new Set([3]));
   });
 
   it('are not united by two hosts of a third entity', async () => {
-    const [production, staging] = [await start('d', memory()), await start('a', memory())];
+    const [production, staging] = await startEach(cluster, ['d', 'a'], () => optionsFor(memory()));
     const rooms = { entities: [Room], registry: false };
-    const [ours, theirs] = [await start('c', undefined, [], rooms), await start('b', undefined, [], rooms)];
+    const [ours, theirs] = await startEach(cluster, ['c', 'b'], optionsFor(undefined, [], rooms));
     await cluster.run(Promise.all([ours.connect(production.name), theirs.connect(staging.name)]));
     for (const node of [ours, theirs]) await addAll(node);
     await cluster.run(ours.connect(theirs.name));
@@ -540,7 +548,7 @@ describe('hosts of one storage', () => {
   it('prove it at the same time, and leave no mark', async () => {
     const disk = Object.assign(watched(jsonStorage()), { delayMs: 5 });
     const names = [...'abcdef'];
-    const nodes = await Promise.all(names.map((name) => start(name, disk.storage, names)));
+    const nodes = await startAll(cluster, names, () => optionsFor(disk.storage, names));
     expect(await addAll(nodes[0]!)).toEqual(new Set([1]));
     await cluster.advance(5_000);
     expect(disk.marks.size).toBe(0);
@@ -551,19 +559,19 @@ describe('hosts of one storage', () => {
   it('need one mark each for many entities, and none for a node without entities', async () => {
     const disk = watched();
     const entities = [Stock, Cart, counter('third')];
-    for (const name of 'ab') await start(name, disk.storage, ['a', 'b'], { entities });
+    await startEach(cluster, ['a', 'b'], () => optionsFor(disk.storage, ['a', 'b'], { entities }));
     await cluster.advance(5_000);
-    await addAll(await start('web', undefined, ['a', 'b']));
+    await addAll(await cluster.start('web', optionsFor(undefined, ['a', 'b'])));
     expect(disk.writes).toBe(2);
   });
 
   it('write stamps only for a node without their entities, and only after other writes', async () => {
     const disk = watched(jsonStorage());
-    const host = await start('a', disk.storage);
+    const host = await cluster.start('a', optionsFor(disk.storage));
     await addAll(host);
     await cluster.advance(5_000);
     expect(disk.writes).toBe(0);
-    await start('web', undefined, ['a']);
+    await cluster.start('web', optionsFor(undefined, ['a']));
     await cluster.advance(30_000);
     expect(disk.writes).toBe(1);
     await addAll(host);
@@ -573,8 +581,8 @@ describe('hosts of one storage', () => {
 
   it('write no stamp after they have closed a slow storage, which would open it again', async () => {
     const disk = watched(jsonStorage());
-    const host = await start('a', disk.storage);
-    await addAll(await start('web', undefined, ['a']));
+    const host = await cluster.start('a', optionsFor(disk.storage));
+    await addAll(await cluster.start('web', optionsFor(undefined, ['a'])));
     disk.delayMs = 10_000;
     await cluster.run(host.stop());
     const { writes } = disk;
@@ -583,8 +591,8 @@ describe('hosts of one storage', () => {
   });
 
   it('have nothing to compare with copies()', async () => {
-    await addAll(await start('a', copies(2)));
-    const newcomer = await start('b', copies(2), ['a']);
+    await addAll(await cluster.start('a', optionsFor(copies(2))));
+    const newcomer = await cluster.start('b', optionsFor(copies(2), ['a']));
     await cluster.advance(20_000);
     expect(await hostsOf(newcomer)).toEqual(['a', 'b']);
   });

@@ -19,12 +19,12 @@ const wallet = (state: Fields, more = {}) =>
   }));
 const ada = wallet({})('ada');
 
-const start = (storage: Storage, state: Fields, more = {}) =>
-  cluster.start(`app@host${++starts}.sim`, { entities: [wallet(state, more)], storage });
+const nextName = () => `app@host${++starts}.sim`;
+const host = (storage: Storage, state: Fields, more = {}) => ({ entities: [wallet(state, more)], storage });
 
 /** Runs the code once. Returns the state of the key, after it has got the fields. */
 async function deploy(storage: Storage, state: Fields, fields: Fields = {}, more = {}): Promise<unknown> {
-  const node = await start(storage, state, more);
+  const node = await cluster.start(nextName(), host(storage, state, more));
   const read = await cluster.run(node.call(ada, 'set', fields).then(() => node.call(ada, 'read')));
   await cluster.run(node.stop());
   return read;
@@ -57,7 +57,7 @@ slowExcept(describe, 0).each([
   it('a rename fails the start, and the error offers three cures', async () => {
     const storage = make();
     await deploy(storage, CREDIT, { credit: 100 });
-    await expect(start(storage, BALANCE)).rejects.toThrow(
+    await expect(cluster.start(nextName(), host(storage, BALANCE))).rejects.toThrow(
       /lost the field credit and gained balance.*set version: 2.*keep credit.*states remove STORAGE wallet --all/,
     );
     const upgrade = ({ credit }: Fields) => ({ balance: credit });
@@ -94,7 +94,7 @@ slowExcept(describe, 0).each([
   ])('a rename from the default %j to %j is refused', async (before, after) => {
     const storage = make();
     await deploy(storage, { credit: before }, { credit: 'much' });
-    await expect(start(storage, { balance: after })).rejects.toThrow(REFUSAL);
+    await expect(cluster.start(nextName(), host(storage, { balance: after }))).rejects.toThrow(REFUSAL);
     const forgets = { version: 2, upgrade: (old: Fields) => old };
     await expect(deploy(storage, { balance: after }, {}, forgets)).rejects.toThrow(REFUSAL);
   });
@@ -111,16 +111,16 @@ slowExcept(describe, 0).each([
     await deploy(storage, {});
     await deploy(storage, CREDIT, { credit: 100 });
     await deploy(storage, {});
-    await expect(start(storage, BALANCE)).rejects.toThrow(REFUSAL);
+    await expect(cluster.start(nextName(), host(storage, BALANCE))).rejects.toThrow(REFUSAL);
   });
 
   it('a copy takes the record along, in place of that of the target', async () => {
     const [source, target] = [make(), make()];
     await deploy(source, { cents: 0 });
     await deploy(source, CREDIT, { credit: 100 });
-    await cluster.run((await start(target, BALANCE)).stop());
+    await cluster.run((await cluster.start(nextName(), host(target, BALANCE))).stop());
     expect(await states(source).copy(target, { entities: ['wallet'] })).toMatchObject({ copied: 1 });
-    await expect(start(target, BALANCE)).rejects.toThrow(REFUSAL);
+    await expect(cluster.start(nextName(), host(target, BALANCE))).rejects.toThrow(REFUSAL);
     expect(await deploy(target, { cents: 0 })).toEqual({ cents: 0, credit: 100 });
   });
 
@@ -143,7 +143,7 @@ slowExcept(describe, 0).each([
     await states(storage).put('wallet/ada', { credit: 100 });
     await expect(deploy(storage, BALANCE)).rejects.toThrow(REFUSAL);
     expect(await deploy(storage, { credit: 0, points: 0 })).toEqual({ credit: 100, points: 0 });
-    await expect(start(storage, BALANCE)).rejects.toThrow(REFUSAL);
+    await expect(cluster.start(nextName(), host(storage, BALANCE))).rejects.toThrow(REFUSAL);
   });
 
   it('a new version does not excuse an upgrade that forgets the renamed field', async () => {
@@ -176,7 +176,7 @@ it.each([
   await deploy(storage, { credit: null }, { credit, paid: true });
   for (let key = 0; key < count; key += 1) await states(storage).put(`wallet/${key}`, { credit });
   if (passes) expect(await deploy(storage, BALANCE)).toMatchObject(BALANCE);
-  else await expect(start(storage, BALANCE)).rejects.toThrow(REFUSAL);
+  else await expect(cluster.start(nextName(), host(storage, BALANCE))).rejects.toThrow(REFUSAL);
 });
 
 it('the record is no key of a list, and a renamed entity gets it too', async () => {
@@ -201,7 +201,7 @@ it('a node that only queries refuses a renamed field too', async () => {
 });
 
 it('copies() is exempt', async () => {
-  const old = await start(copies(), CREDIT);
+  const old = await cluster.start(nextName(), host(copies(), CREDIT));
   await cluster.run(old.call(ada, 'set', { credit: 100 }));
   const options = { entities: [wallet(BALANCE)], storage: copies(), discovery: hosts([old.name]) };
   const next = await cluster.start('next@next.sim', options);
@@ -218,7 +218,7 @@ it('a start without a suspicion lists no keys, and writes only a new set of fiel
     [BOTH, ['open', 'save']],
   ] as const) {
     database.calls = [];
-    await cluster.run((await start(storage, state)).stop());
+    await cluster.run((await cluster.start(nextName(), host(storage, state))).stop());
     expect(database.calls).toEqual(methods.map((method) => `${method} beamish.fields/wallet`));
   }
 });
@@ -227,7 +227,7 @@ it('a start opens no key of a custom backend, which an old host may run', async 
   const { database, storage } = watched();
   await states(storage).put('wallet/ada', { credit: 100 });
   database.calls = [];
-  await start(storage, BOTH);
+  await cluster.start(nextName(), host(storage, BOTH));
   await pass(3_000);
   expect(database.calls).not.toContain('open wallet/ada');
 });
@@ -243,18 +243,20 @@ it('hosts that start together all pass, and the record keeps the set of each', a
   const { database, storage } = watched();
   database.delayMs = 5;
   const sets = [CREDIT, BALANCE, { cents: 0 }];
-  const nodes = await Promise.all([...sets, ...sets, ...sets].map((state) => start(storage, state)));
+  const nodes = await Promise.all(
+    [...sets, ...sets, ...sets].map((state) => cluster.start(nextName(), host(storage, state))),
+  );
   await pass(3_000);
   await cluster.run(Promise.all(nodes.map((node) => node.stop())));
   for (const state of sets) expect(await deploy(storage, state, { paid: true })).toMatchObject(state);
 });
 
 describe('a node that starts while the database is down', () => {
-  async function startDown(state: Fields) {
+  async function nodeAfterOutage(state: Fields) {
     const { database, storage } = watched();
     await deploy(storage, CREDIT, { credit: 100 });
     database.isDown = true;
-    const node = await start(storage, state);
+    const node = await cluster.start(nextName(), host(storage, state));
     await expect(cluster.run(node.call(ada, 'read'))).rejects.toThrow('the database is down');
     database.isDown = false;
     database.calls = [];
@@ -262,12 +264,12 @@ describe('a node that starts while the database is down', () => {
   }
 
   it('runs its keys as soon as the database is back', async () => {
-    const { node } = await startDown(BOTH);
+    const { node } = await nodeAfterOutage(BOTH);
     expect(await cluster.run(node.call(ada, 'read'))).toEqual({ credit: 100, balance: 0 });
   });
 
   it.each([0, 2_000])('stops for a rename, and opens no key for a call after %i ms', async (ms) => {
-    const { node, database } = await startDown(BALANCE);
+    const { node, database } = await nodeAfterOutage(BALANCE);
     if (ms > 0) await pass(ms);
     for (const part of [REFUSAL, '[STATE_FIELD_RENAMED]'])
       expect(String(cluster.timeline).includes(part)).toBe(ms > 0);

@@ -5,7 +5,7 @@ import { abilitiesOf } from '../../../../../src/durable/storage/contract/abiliti
 import type { Appended } from '../../../../../src/durable/storage/formats/appended.ts';
 import { copies, entity, hosts, memory, type Storage } from '../../../../../src/index.ts';
 import { warningsTo } from '../../../../support/output.ts';
-import { openCluster } from '../../../../support/simulated.ts';
+import { openCluster, startEach } from '../../../../support/simulated.ts';
 import { wholeValue } from '../../../storage/whole-value.ts';
 
 const [A, B] = ['a@a.sim', 'b@b.sim'] as const;
@@ -21,8 +21,12 @@ function simulate() {
   });
   const note = (...line: unknown[]) => void warnings.push(line.map((part) => JSON.stringify(part)).join());
   const log = warningsTo(note);
-  const start = (name: string, storage: Storage, names: string[] = [A]) =>
-    cluster.start(name, { entities: [Order], storage, discovery: hosts(names), log });
+  const hostOn = (storage: Storage, names: string[] = [A]) => ({
+    entities: [Order],
+    storage,
+    discovery: hosts(names),
+    log,
+  });
   const pay = (key: string) =>
     cluster.run(cluster.node(A).client(Order(key), { idempotencyKey: 'once' }).add());
   const replies = async (storage: Storage) => {
@@ -30,16 +34,15 @@ function simulate() {
     const values = await cluster.run(Promise.all(KEYS.map((key) => wholeValue(reader, `order/${key}`))));
     return values.flatMap((value) => (value as Appended).receipts).length;
   };
-  return { cluster, Order, starts, warnings, start, pay, replies };
+  return { cluster, Order, starts, warnings, hostOn, pay, replies };
 }
 
 it.each([memory, copies])(
   'hosts delete expired replies of %o, start no key, and let time be skipped',
   async (make) => {
-    const { cluster, starts, start, pay, replies } = simulate();
+    const { cluster, starts, hostOn, pay, replies } = simulate();
     const storage = make();
-    for (const name of [A, B]) await start(name, storage, [A, B]);
-    await cluster.advance(10_000);
+    await startEach(cluster, [A, B], () => hostOn(storage, [A, B]), 10_000);
     for (const key of KEYS) await pay(key);
     await cluster.advance(DAY - MINUTE);
     expect(await replies(storage)).toBe(KEYS.length);
@@ -51,10 +54,9 @@ it.each([memory, copies])(
 );
 
 it('a host whose clock is days ahead deletes no reply', async () => {
-  const { cluster, start, pay, replies } = simulate();
+  const { cluster, hostOn, pay, replies } = simulate();
   const storage = memory();
-  for (const name of [A, B]) await start(name, storage, [A, B]);
-  await cluster.advance(10_000);
+  await startEach(cluster, [A, B], () => hostOn(storage, [A, B]), 10_000);
   for (const key of KEYS) await pay(key);
   cluster.clockSkew(B, 2 * DAY);
   await cluster.advance(2 * MINUTE);
@@ -62,10 +64,10 @@ it('a host whose clock is days ahead deletes no reply', async () => {
 });
 
 it('the idle stop of a key that was only read releases its token', async () => {
-  const { cluster, Order, start } = simulate();
+  const { cluster, Order, hostOn } = simulate();
   const storage = memory();
   const release = vi.spyOn(abilitiesOf(storage).sweeper!, 'release');
-  const node = await start(A, storage);
+  const node = await cluster.start(A, hostOn(storage));
   await cluster.run(Promise.all([node.call(Order('read'), 'read'), node.call(Order('written'), 'add')]));
   await cluster.advance(MINUTE / 2);
   expect(release).not.toHaveBeenCalled();
@@ -74,31 +76,31 @@ it('the idle stop of a key that was only read releases its token', async () => {
 });
 
 it('a sweep that fails is logged once, and tried again', async () => {
-  const { cluster, warnings, start } = simulate();
+  const { cluster, warnings, hostOn } = simulate();
   const storage = memory();
   const passes = vi.spyOn(abilitiesOf(storage).sweeper!, 'sweep').mockImplementation(() => {
     throw new Error('the disk is gone');
   });
-  await start(A, storage);
+  await cluster.start(A, hostOn(storage));
   await cluster.advance(70_000);
   expect(passes).toHaveBeenCalledTimes(2);
   expect(warnings).toEqual([expect.stringMatching(/order: the disk is gone.*\[STORAGE_CLEANUP_FAILED\]/)]);
 });
 
 it('a sweep that hangs is not begun again, and keeps no node from stopping', async () => {
-  const { cluster, start } = simulate();
+  const { cluster, hostOn } = simulate();
   const storage = memory();
   const passes = vi.spyOn(abilitiesOf(storage).sweeper!, 'sweep').mockImplementation(async function* () {
     yield await new Promise<void>(() => {});
   });
-  const node = await start(A, storage);
+  const node = await cluster.start(A, hostOn(storage));
   await cluster.advance(3 * MINUTE);
   await cluster.run(node.stop());
   expect(passes).toHaveBeenCalledOnce();
 });
 
 it('a stop that has too many files to rewrite leaves the rest, and writes nothing afterwards', async () => {
-  const { cluster, Order, start } = simulate();
+  const { cluster, Order, hostOn } = simulate();
   const storage = memory();
   let released = 0;
   const release = async (blanks: readonly unknown[]) => {
@@ -106,7 +108,7 @@ it('a stop that has too many files to rewrite leaves the rest, and writes nothin
     released += blanks.length;
   };
   Object.assign(abilitiesOf(storage).sweeper!, { usesTokens: true, release });
-  const node = await start(A, storage);
+  const node = await cluster.start(A, hostOn(storage));
   const { clock } = cluster;
   await cluster.run(Promise.all(Array.from({ length: 400 }, (_, at) => node.client(Order(`${at}`)).add())));
   await cluster.run(node.stop());

@@ -91,7 +91,7 @@ async function world(
       };
     }) as Any;
   };
-  const start = async (name: string) => {
+  const addRunningNode = async (name: string) => {
     const node = await cluster.start(name, {
       entities: [define(name)],
       storage: storage ?? disk.storage,
@@ -100,7 +100,7 @@ async function world(
     });
     running.set(name, node);
   };
-  for (const name of all) await start(name);
+  for (const name of all) await addRunningNode(name);
   const views = () => [...running.values()].map((node) => runtimeOf(node).entities.tasks);
   const call = (key: string, method: string, ...args: unknown[]) =>
     (running.get(all[0]!)!.client(define('')(key), { timeout: HOUR }) as Any)[method](...args);
@@ -111,7 +111,7 @@ async function world(
     seen,
     all,
     running,
-    start,
+    addRunningNode,
     call: (...args: Parameters<typeof call>) => cluster.run(call(...args), { withinMs: HOUR }),
     async begin(...keys: string[]) {
       await cluster.run(Promise.all(keys.map((key) => call(key, 'start'))));
@@ -121,7 +121,7 @@ async function world(
       if (how === 'crash') cluster.crash(name, { silently: false });
       else await cluster.stop(name);
       await cluster.advance(downMs);
-      await start(name);
+      await addRunningNode(name);
     },
     async kill(times: number) {
       for (let count = 0; count < times; count += 1) {
@@ -520,7 +520,7 @@ it.each([
     await w.disk.storage.save(`job/${key}`, state, token, { shard: 0, alarm: undefined });
   }
   w.seen.log.length = 0;
-  await w.start(w.all[0]!);
+  await w.addRunningNode(w.all[0]!);
   for (const key of keysOf(count - 1)) await w.call(key, 'look');
   await w.live(10 * SECOND);
   expect(w.seen.log.filter((line) => line.includes('has died 5 times'))).toHaveLength(named);

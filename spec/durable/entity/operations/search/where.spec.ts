@@ -6,11 +6,12 @@ import {
   entity,
   type KeyQuery,
   memory,
+  type Node,
   type Storage,
   singleton,
 } from '../../../../../src/index.ts';
 import { errorNaming, naming } from '../../../../support/messages.ts';
-import { useCluster } from '../../../../support/simulated.ts';
+import { startAll, useCluster } from '../../../../support/simulated.ts';
 import { jsonStorage } from '../../../storage/storage-backends.ts';
 import { counts, Job, Order, searchOf, setAll, startWith, WAITING, whereCases } from './where-cases.ts';
 
@@ -78,7 +79,7 @@ describe('in a cluster', () => {
   const cluster = useCluster({ seed: 5, latencyMs: [1, 3] });
 
   const sleep = (ms: number) => new Promise<void>((resolve) => cluster.clock.setTimeout(resolve, ms));
-  const start = (name: string, storage: Storage) => cluster.start(name, { entities: [Order, Job], storage });
+  const hostOn = (storage: Storage) => ({ entities: [Order, Job], storage });
 
   /** A process needs 2 ms for `open`, but a read takes effect only after a second. */
   function slowReads(): {
@@ -107,7 +108,7 @@ describe('in a cluster', () => {
     { tags: 'slow' },
     async (_, make) => {
       const storage = make();
-      const [a, b] = await Promise.all([start(A, storage), start(B, storage)]);
+      const [a, b] = (await startAll(cluster, [A, B], hostOn(storage))) as [Node, Node];
       const client = await cluster.start(C, { storage });
       await cluster.advance(5_000);
       await cluster.run(setAll(a, Object.fromEntries(KEYS.map((key) => [key, WAITING.where]))));
@@ -138,9 +139,9 @@ describe('in a cluster', () => {
     async (event) => {
       const { storage, slow, refused } = slowReads();
       const keys = KEYS.slice(0, 20);
-      const a = await start(A, storage);
+      const a = await cluster.start(A, hostOn(storage));
       let caller = a;
-      if (event.endsWith('stops')) caller = await start(B, storage);
+      if (event.endsWith('stops')) caller = await cluster.start(B, hostOn(storage));
       await cluster.run(setAll(a, Object.fromEntries(keys.map((key) => [key, WAITING.where]))));
       await cluster.advance(400_000);
       let isOver = false;
@@ -152,7 +153,7 @@ describe('in a cluster', () => {
       })();
       await cluster.advance(100);
       if (event.endsWith('new node')) {
-        await start(B, storage);
+        await cluster.start(B, hostOn(storage));
         const shardsOfB = () => cluster.node(B).inspect().entities.hosted.order!.shards;
         await cluster.until(() => shardsOfB() > 0, { withinMs: 60_000 });
       }
@@ -170,7 +171,7 @@ describe('in a cluster', () => {
 
   it("a node that reaches no host says that it needs one to read a user's storage", async () => {
     const storage = jsonStorage();
-    await cluster.run(setAll(await start(A, storage), { a: WAITING.where }));
+    await cluster.run(setAll(await cluster.start(A, hostOn(storage)), { a: WAITING.where }));
     await cluster.stop(A);
     const client = await cluster.start(C, { storage });
     expect(await cluster.run(client.entityKeys(Order, { limit: 5 }))).toEqual(['a']);
