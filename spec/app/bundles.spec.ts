@@ -87,7 +87,7 @@ it('a browser loses nothing when another copy gives the node its entities and se
   expect(warnings()).toEqual([]);
 });
 
-const startWith = ({ entity, files, startNode }: typeof first, name = 'counter') => {
+const counterFrom = ({ entity, files, startNode }: typeof first, name = 'counter') => {
   const Counter = entity(name, { state: { count: 0 } }, (self) => ({ add: () => ++self.state.count }));
   return startNode(nodes.options({ entities: [Counter], storage: files(folder) })).then((node) => {
     nodes.atEnd(() => node.stop());
@@ -96,8 +96,8 @@ const startWith = ({ entity, files, startNode }: typeof first, name = 'counter')
 };
 
 it('a second node on the same storage gets one warning that names appNode()', async () => {
-  await (await startWith(first)).add('a');
-  const { add } = await startWith(second);
+  await (await counterFrom(first)).add('a');
+  const { add } = await counterFrom(second);
   await add('a');
   await add('b');
   expect(warnings()).toEqual([expect.stringMatching(/counter on .* appNode\(\)/)]);
@@ -105,13 +105,13 @@ it('a second node on the same storage gets one warning that names appNode()', as
 });
 
 it('nodes of one cluster, with other entities, or one after the other get no such warning', async () => {
-  const stopped = await startWith(first);
+  const stopped = await counterFrom(first);
   await stopped.add('a');
   await stopped.node.stop();
   const [one, two, other] = [
-    await startWith(first),
-    await startWith(second),
-    await startWith(first, 'other'),
+    await counterFrom(first),
+    await counterFrom(second),
+    await counterFrom(first, 'other'),
   ];
   await one.node.connect(two.node.name);
   await Promise.all([one.add('a'), two.add('b'), other.add('a')]);
@@ -121,9 +121,9 @@ it('nodes of one cluster, with other entities, or one after the other get no suc
 it('a node that has yet to connect causes no such warning, and neither does a mesh that is forming', {
   tags: 'slow',
 }, async () => {
-  const [one, two] = [await startWith(first), await startWith(first)];
+  const [one, two] = [await counterFrom(first), await counterFrom(first)];
   await one.node.connect(two.node.name);
-  const late = await startWith(second);
+  const late = await counterFrom(second);
   await Promise.all(['a', 'b', 'c', 'd'].map(one.add));
   await late.node.connect(two.node.name);
   await Promise.all(['e', 'f', 'g', 'h'].map(late.add));

@@ -15,15 +15,7 @@ import { defaultHost } from '../../src/core/runtime/resolve-name.ts';
 import { ifSet } from '../../src/core/settings.ts';
 import { checkPath } from '../../src/durable/storage/backends/on-disk.ts';
 import { postgres } from '../../src/durable/storage/backends/postgres/index.ts';
-import {
-  dns,
-  type GossipOptions,
-  gossip,
-  hosts,
-  type NodeOptions,
-  type Strategy,
-  type TlsOptions,
-} from '../../src/index.ts';
+import { dns, gossip, hosts, type NodeOptions, type Strategy, type TlsOptions } from '../../src/index.ts';
 import { resolveOptions } from '../../src/options.ts';
 import { replayedSeed } from '../../src/testing/simulation/replay.ts';
 import { parseCommandLine } from '../../src/tools/cli/arguments.ts';
@@ -202,11 +194,10 @@ it.each([{}, { seal: 'secretbox' } as const])(
   'nodes whose gossip secrets differ in whitespace hear each other, with %j',
   async (seal) => {
     const { port } = await freeGossipPort();
-    const start = (name: string, secret: NonNullable<GossipOptions['secret']>) =>
-      seeker(name, { port, multicastIf: '127.0.0.1', secret, ...seal });
+    const shared = { port, multicastIf: '127.0.0.1', ...seal };
     const [bare, file] = [
-      await start('a@127.0.0.1', ['', 's']),
-      await start('b@127.0.0.1', Buffer.from('s\n')),
+      await seeker('a@127.0.0.1', { ...shared, secret: ['', 's'] }),
+      await seeker('b@127.0.0.1', { ...shared, secret: Buffer.from('s\n') }),
     ];
     await Promise.all([bare.heard('b@127.0.0.1'), file.heard('a@127.0.0.1')]);
     expect([...bare.lines, ...file.lines].filter(({ level }) => level === 'warn')).toEqual([]);

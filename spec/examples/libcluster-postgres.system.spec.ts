@@ -18,7 +18,7 @@ describe('the strategy for libcluster_postgres', needs('PostgreSQL'), () => {
   afterAll(() => server?.close());
   const nodes = useNodes();
 
-  const start = (): Promise<Node> => nodes.start({ discovery: libclusterPostgres(server.url, CHANNEL) });
+  const member = () => ({ discovery: libclusterPostgres(server.url, CHANNEL) });
 
   async function notifyUntilConnected(node: Node, other: Node): Promise<void> {
     const notify = async (): Promise<readonly string[]> => {
@@ -32,7 +32,7 @@ describe('the strategy for libcluster_postgres', needs('PostgreSQL'), () => {
     const listener = await server.session();
     const heard = new Promise((resolve) => listener.once('notification', resolve));
     await listener.query(`LISTEN "${CHANNEL}"`);
-    const node = await start();
+    const node = await nodes.start(member());
     expect(await heard).toMatchObject({ channel: CHANNEL, payload: node.name });
     await Promise.all([listener.end(), node.stop()]);
     const others =
@@ -42,7 +42,7 @@ describe('the strategy for libcluster_postgres', needs('PostgreSQL'), () => {
 
   it('connects to announced nodes, also after a restart of the database', async () => {
     const [first, second] = await nodes.pair();
-    const node = await start();
+    const node = await nodes.start(member());
     await server.query(`NOTIFY "${CHANNEL}"`);
     await notifyUntilConnected(node, first);
     await server.restart();

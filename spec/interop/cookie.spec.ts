@@ -54,7 +54,7 @@ describeBeam('a wrong cookie', () => {
     tags: 'slow',
   }, async () => {
     const warnings = () => lab.log.filter((line) => line.includes('ERLANG_COOKIES_MIXED'));
-    const start = async (round: number) => {
+    const connectedPair = async (round: number) => {
       const old = await lab.beam(`old${round}`);
       const node = await lab.node(`rotating${round}`, { cookie: ['fresh', lab.cookie] });
       await old.eval(`net_kernel:connect_node('${node.name}')`);
@@ -66,7 +66,7 @@ describeBeam('a wrong cookie', () => {
       return newcomer;
     };
 
-    const changed = await start(1);
+    const changed = await connectedPair(1);
     // OTP 23 has only set_cookie/2.
     const change =
       otpRelease() === 23
@@ -77,7 +77,7 @@ describeBeam('a wrong cookie', () => {
     await expect.poll(() => welcome.eval('length(nodes())'), { timeout: 30_000 }).toBe('2');
     expect([warnings(), changed.old.output]).toEqual([[], expect.not.stringContaining('global')]);
 
-    const mixed = await start(2);
+    const mixed = await connectedPair(2);
     const refused = await join('new2', mixed.node);
     await expect.poll(warnings).toEqual([expect.stringContaining(`${refused.name} and ${mixed.old.name}`)]);
     expect(warnings()[0]).toContain(':rpc.multicall(:erlang, :set_cookie, [:new])');

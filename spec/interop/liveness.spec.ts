@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { platformEnv } from '../../src/core/platform/node/index.ts';
-import { at, atom, type Node, tuple } from '../../src/index.ts';
+import { at, atom, type Node, type NodeOptions, tuple } from '../../src/index.ts';
 import { describeBeam } from '../support/beam.ts';
 import { FarNode } from '../support/far/far-node.ts';
 import { watchedStreams } from '../support/watched-streams.ts';
@@ -8,7 +8,7 @@ import { inProcess, Lab } from './lab.ts';
 
 const TICK_TIME_S = 3;
 const TICK_TIME_MS = TICK_TIME_S * 1_000;
-/** A node checks its connections four times per `netTickTime`. `startOurs` recognises the timer for these checks by this delay. */
+/** A node checks its connections four times per `netTickTime`. `watched` recognises the timer for these checks by this delay. */
 const CHECK_INTERVAL_MS = TICK_TIME_MS / 4;
 
 interface Peer {
@@ -37,7 +37,7 @@ describeBeam('a peer that does not answer', () => {
     await lab.close();
   });
 
-  const startOurs = (): Promise<Node> => {
+  const watched = (): NodeOptions => {
     const env = platformEnv();
     const streams = watchedStreams(env.streams, (bytes) => {
       receivedBytes += bytes;
@@ -53,10 +53,10 @@ describeBeam('a peer that does not answer', () => {
       setTimeout: (fn: () => void, delayMs: number) =>
         env.clock.setTimeout(delayMs === CHECK_INTERVAL_MS ? check(fn) : fn, delayMs),
     };
-    return lab.node('ours', {
+    return {
       netTickTime: TICK_TIME_MS,
       env: { ...env, clock, streams, log: { write: ({ message }) => lab.log.push(message) } },
-    });
+    };
   };
 
   const kinds: Record<string, () => Promise<Peer>> = {
@@ -88,7 +88,7 @@ describeBeam('a peer that does not answer', () => {
 
   describe.each(Object.keys(kinds))('and is %s', (kind) => {
     it('is disconnected after four checks without a byte, and can connect again', async () => {
-      const [node, peer] = await Promise.all([startOurs(), startPeer(kind)]);
+      const [node, peer] = await Promise.all([lab.node('ours', watched()), startPeer(kind)]);
       await node.connect(peer.name);
       const down = disconnected(node);
       peer.signal('SIGSTOP');
@@ -107,7 +107,7 @@ describeBeam('a peer that does not answer', () => {
       'delivers no partial message if it is %s while it sends',
       { tags: 'slow' },
       async (_, signal, reason) => {
-        const [node, peer] = await Promise.all([startOurs(), startPeer(kind)]);
+        const [node, peer] = await Promise.all([lab.node('ours', watched()), startPeer(kind)]);
         await node.connect(peer.name);
         const size = 64 * 1024 * 1024;
         const messages: unknown[] = [];

@@ -18,16 +18,16 @@ it('one statement adds a job for each user while no node runs', needs('PostgreSQ
     await nodes.close();
     await server.close();
   });
-  const start = () => nodes.start({ entities: [Mail], storage: postgres(server.url) });
+  const host = () => ({ entities: [Mail], storage: postgres(server.url) });
   // The first node creates the schema.
-  const first = await start();
+  const first = await nodes.start(host());
   await first.tasks(Mail);
   await first.stop();
   await server.query('CREATE TABLE users (id integer, email text)');
   await server.query("INSERT INTO users VALUES (1, 'ada@example.com'), (2, 'ben@example.com')");
 
   await server.query(blockWith('sql', "beamish.send('mail'"));
-  await start();
+  await nodes.start(host());
 
   await expect
     .poll(() => sent.toSorted())

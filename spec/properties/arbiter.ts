@@ -40,7 +40,7 @@ export async function arbitratedReadsAreFresh(seed: number, isDense = false): Pr
   );
   const Counter = seed % 3 === 0 ? (WithOnSave as never) : WithState;
   const settings = random.fork('settings');
-  const start = async (name: string) => {
+  const nodeWithRandomClocks = async (name: string) => {
     db.leaseMs = settings.chance(0.3) ? settings.between(2_000, 10_000) : 2_000;
     // No promise depends on the clock of the database.
     db.skewMs = settings.chance(0.3) ? settings.between(-60_000, 60_000) : 0;
@@ -81,7 +81,7 @@ export async function arbitratedReadsAreFresh(seed: number, isDense = false): Pr
     db.isDown = false;
     for (const set of [db.cut, db.deaf, db.unable]) set.clear();
     resume();
-    for (const name of all) if (!cluster.isAlive(name)) await start(name);
+    for (const name of all) if (!cluster.isAlive(name)) await nodeWithRandomClocks(name);
   };
   const others = (name: string) => all.filter((one) => one !== name);
   const faults: ((name: string) => unknown)[] = [

@@ -155,7 +155,7 @@ export async function bankBalances(seed: number, hasSql = true): Promise<void> {
     crashAll();
     await new Promise(() => {});
   };
-  const startAll = async (): Promise<void> => {
+  const openBank = async (): Promise<void> => {
     const real = database.states;
     const storage: Storage = {
       ...real,
@@ -174,7 +174,7 @@ export async function bankBalances(seed: number, hasSql = true): Promise<void> {
   const client = (address: Any): Any => pick(nodes).client(address);
   const attempt = (work: Promise<unknown>): void => void work.catch(() => {});
 
-  await startAll();
+  await openBank();
   await cluster.run(client(Plan('1')).begin());
   let transfers = 0;
   for (let round = 0; round < 4; round += 1) {
@@ -203,7 +203,7 @@ export async function bankBalances(seed: number, hasSql = true): Promise<void> {
     if (backup !== undefined && random.chance(1 / 3)) [database, backup] = [backup, undefined];
     else if (random.chance(1 / 2)) backup = await cluster.run(database.backup());
     await cluster.advance(pick([1_000, 3 * DAY]));
-    await startAll();
+    await openBank();
     await cluster.run(operate(nodes[0]!, entities));
     await cluster.advance(pick([0, 5_000]));
   }
@@ -214,7 +214,7 @@ export async function bankBalances(seed: number, hasSql = true): Promise<void> {
   await cluster.advance(MINUTE);
   crashAll();
   await cluster.advance(2 * DAY);
-  await startAll();
+  await openBank();
   await cluster.advance(MINUTE);
 
   const balances: number[] = await cluster.run(

@@ -1,8 +1,8 @@
 import { withAbilities } from '../../src/durable/storage/contract/abilities.ts';
 import type { AppendingStorage } from '../../src/durable/storage/contract/appending.ts';
-import { hosts, type Node, type Storage } from '../../src/index.ts';
+import { hosts, type Storage } from '../../src/index.ts';
 import { Database } from '../../src/testing/explore/database.ts';
-import { converged } from '../../src/testing/index.ts';
+import { converged, type SimNodeOptions } from '../../src/testing/index.ts';
 import { pick } from '../durable/storage/keys.ts';
 import { assert, names, randomOf, simulate, TICK_MS } from './common.ts';
 import { JobHistory } from './workloads/job-history.ts';
@@ -90,16 +90,16 @@ async function runTrees(seed: number): Promise<void> {
   const error = (line: unknown): void => {
     if (/AssertionError|TypeError|is stuck, and `/.test(String(line))) workload.problem ??= String(line);
   };
-  const start = (name: string): Promise<Node> =>
-    cluster.start(name, {
-      ...(name !== CLIENT && { entities: [workload.Jobs], storage: storageOf(name) }),
-      discovery: hosts([...servers, CLIENT]),
-      netTickTime,
-      log: { debug: () => {}, info: () => {}, warn: error, error },
-    });
+  const optionsOf = (name: string): SimNodeOptions => ({
+    ...(name !== CLIENT && { entities: [workload.Jobs], storage: storageOf(name) }),
+    discovery: hosts([...servers, CLIENT]),
+    netTickTime,
+    log: { debug: () => {}, info: () => {}, warn: error, error },
+  });
   // A fault at a write may hit a node while it starts or stops.
-  const startAll = async (): Promise<void> => {
-    for (const name of servers) if (!cluster.isAlive(name)) await start(name).catch(() => {});
+  const reviveServers = async (): Promise<void> => {
+    for (const name of servers)
+      if (!cluster.isAlive(name)) await cluster.start(name, optionsOf(name)).catch(() => {});
   };
   const stop = async (name: string): Promise<void> => {
     if (cluster.isAlive(name)) await cluster.stop(name).catch(() => {});
@@ -113,7 +113,7 @@ async function runTrees(seed: number): Promise<void> {
     else if (fault === 'deploy')
       for (const server of servers) {
         await stop(server);
-        await startAll();
+        await reviveServers();
       }
     else {
       if (fault === 'pause') cluster.pause(name);
@@ -127,7 +127,7 @@ async function runTrees(seed: number): Promise<void> {
       if (cluster.isPaused(name)) cluster.resume(name);
     }
   };
-  const client = await start(CLIENT);
+  const client = await cluster.start(CLIENT, optionsOf(CLIENT));
   /** It begins in a timer of the client, so that its own timers belong to that node too. */
   const traffic = (): void =>
     void client.spawn(async (self) => {
@@ -139,18 +139,18 @@ async function runTrees(seed: number): Promise<void> {
     });
 
   cluster.always(() => workload.problem ?? true);
-  await startAll();
+  await reviveServers();
   await cluster.until(converged, { withinMs: MINUTE });
   for (let round = 0; round < ROUNDS; round += 1) {
     traffic();
     await cluster.advance(random.between(0, pick(random, [100, 4_000])));
     if (random.chance(0.6)) await cause(pick(random, FAULTS), pick(random, servers));
     await cluster.advance(random.between(0, pick(random, [100, 4_000])));
-    await startAll();
+    await reviveServers();
   }
   isOver = true;
   await cluster.advance(1_000);
-  await startAll();
+  await reviveServers();
   await cluster.until(history.isAtRest, { withinMs: 30 * MINUTE });
   // A late request must not start anything.
   await cluster.advance(MINUTE);

@@ -1,6 +1,6 @@
 import * as beamish from '../../src/index.ts';
 import { Database } from '../../src/testing/explore/database.ts';
-import { converged } from '../../src/testing/index.ts';
+import { converged, type SimNodeOptions } from '../../src/testing/index.ts';
 import { pick } from '../durable/storage/keys.ts';
 import { assert, names, randomOf, simulate } from './common.ts';
 import { planOf, steadyJobs } from './workloads/steady-jobs.ts';
@@ -30,14 +30,13 @@ export async function deploysRepeatNothing(seed: number): Promise<void> {
   const warn = (line: unknown, { area }: { area?: string } = {}): void => {
     if (area === 'process') problems.push(String(line));
   };
-  const start = (name: string) =>
-    cluster.start(name, {
-      ...(name !== CLIENT && { entities, storage: database?.storageOf(name) ?? states }),
-      discovery: beamish.gossip({ secret: 'sim' }),
-      log: { debug: () => {}, info: () => {}, warn, error: warn },
-    });
-  for (const name of all.slice(0, count)) await start(name);
-  const client = await start(CLIENT);
+  const optionsOf = (name: string): SimNodeOptions => ({
+    ...(name !== CLIENT && { entities, storage: database?.storageOf(name) ?? states }),
+    discovery: beamish.gossip({ secret: 'sim' }),
+    log: { debug: () => {}, info: () => {}, warn, error: warn },
+  });
+  for (const name of all.slice(0, count)) await cluster.start(name, optionsOf(name));
+  const client = await cluster.start(CLIENT, optionsOf(CLIENT));
   await cluster.until(converged, { withinMs: 60_000 });
   await cluster.advance(3_000);
   cluster.always(() => problems[0] ?? true);
@@ -66,11 +65,12 @@ export async function deploysRepeatNothing(seed: number): Promise<void> {
 
   for (const [at, old] of all.slice(0, count).entries()) {
     await cluster.advance(random.between(0, 8_000));
+    const next = all[count + at]!;
     const startsFirst = random.chance(0.5);
-    if (startsFirst) await start(all[count + at]!);
+    if (startsFirst) await cluster.start(next, optionsOf(next));
     if (startsFirst) await cluster.advance(pick(random, [0, 1_000, 6_000]));
     await cluster.run(cluster.node(old).stop({ drain: DRAIN_MS }), { withinMs: 2 * DRAIN_MS });
-    if (!startsFirst) await start(all[count + at]!);
+    if (!startsFirst) await cluster.start(next, optionsOf(next));
     await cluster.advance(2_000);
   }
   isOver = true;

@@ -85,7 +85,7 @@ export async function limitsHold(seed: number): Promise<void> {
   const error = (line: unknown): void => {
     if (/AssertionError|TypeError|is stuck, and /.test(String(line))) provider.problem ??= String(line);
   };
-  const start = (name: string): Promise<Node> => {
+  const nodeWithNewCaller = (name: string): Promise<Node> => {
     const caller: Caller = { isAlive: () => callers.get(name) === caller && cluster.isAlive(name) };
     const Jobs = provider.jobs(caller, Model('acme'), idleTimeout);
     const entities = kind === 'appending' && name !== servers[0] ? [Jobs] : [Jobs, Model];
@@ -97,8 +97,8 @@ export async function limitsHold(seed: number): Promise<void> {
       log: { debug: () => {}, info: () => {}, warn: error, error },
     });
   };
-  const startAll = async (): Promise<void> => {
-    for (const name of servers) if (!cluster.isAlive(name)) await start(name).catch(() => {});
+  const reviveServers = async (): Promise<void> => {
+    for (const name of servers) if (!cluster.isAlive(name)) await nodeWithNewCaller(name).catch(() => {});
   };
   const cause = async (fault: (typeof FAULTS)[number], name: string): Promise<void> => {
     if (!cluster.isAlive(name)) return;
@@ -117,7 +117,7 @@ export async function limitsHold(seed: number): Promise<void> {
     }
   };
 
-  const client = await start(CLIENT);
+  const client = await nodeWithNewCaller(CLIENT);
   const Job = provider.jobs(callers.get(CLIENT)!, Model('acme'), idleTimeout);
   const jobs: { key: string; requests: Request[]; atMs: number; isEnded?: true }[] = [];
   let unanswered = 0;
@@ -165,7 +165,7 @@ export async function limitsHold(seed: number): Promise<void> {
   };
 
   cluster.always(() => provider.problem ?? true);
-  await startAll();
+  await reviveServers();
   await cluster.until(converged, { withinMs: MINUTE });
   await cluster.advance(5_000);
   for (let round = 0; round < ROUNDS; round += 1) {
@@ -173,11 +173,11 @@ export async function limitsHold(seed: number): Promise<void> {
     await cluster.advance(random.between(0, pick(random, [100, 4_000])));
     if (kind !== 'calm' && random.chance(0.7)) await cause(pick(random, FAULTS), pick(random, servers));
     await cluster.advance(random.between(0, pick(random, [100, 10_000])));
-    await startAll();
+    await reviveServers();
   }
   writeFaultRate = 0;
   await cluster.advance(1_000);
-  await startAll();
+  await reviveServers();
   // A waiter that the limiter has forgotten would ask again after an hour.
   await cluster.until(isAtRest, { withinMs: 15 * MINUTE });
 

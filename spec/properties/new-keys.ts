@@ -1,6 +1,6 @@
 import { entity, gossip, type Node } from '../../src/index.ts';
 import { Database } from '../../src/testing/explore/database.ts';
-import { converged } from '../../src/testing/index.ts';
+import { converged, type SimNodeOptions } from '../../src/testing/index.ts';
 import { pick } from '../durable/storage/keys.ts';
 import { assert, names, randomOf, simulate } from './common.ts';
 
@@ -38,15 +38,14 @@ export async function plannedMovesKeepNewKeys(seed: number): Promise<void> {
   const warn = (line: unknown, { area }: { area?: string } = {}): void => {
     if (area === 'process') problems.push(String(line));
   };
-  const start = (name: string) =>
-    cluster.start(name, {
-      ...(name !== CLIENT && { entities: [WithState, WithOnSave], storage: database.storageOf(name) }),
-      discovery: gossip({ secret: 'sim' }),
-      log: { debug: () => {}, info: () => {}, warn, error: warn },
-    });
+  const optionsOf = (name: string): SimNodeOptions => ({
+    ...(name !== CLIENT && { entities: [WithState, WithOnSave], storage: database.storageOf(name) }),
+    discovery: gossip({ secret: 'sim' }),
+    log: { debug: () => {}, info: () => {}, warn, error: warn },
+  });
   const all = names(3);
-  await start(all[0]!);
-  const client: Node = await start(CLIENT);
+  await cluster.start(all[0]!, optionsOf(all[0]!));
+  const client: Node = await cluster.start(CLIENT, optionsOf(CLIENT));
   await cluster.until(converged, { withinMs: 60_000 });
   cluster.always(() => problems[0] ?? true);
 
@@ -71,7 +70,7 @@ export async function plannedMovesKeepNewKeys(seed: number): Promise<void> {
   let host = all[0]!;
   for (const next of all.slice(1)) {
     await cluster.advance(random.between(0, 3_000));
-    await start(next);
+    await cluster.start(next, optionsOf(next));
     await cluster.advance(random.between(1_000, 6_000));
     // If the newcomer leaves, the shards go back.
     const [stays, leaves] = random.chance(0.5) ? [host, next] : [next, host];
@@ -83,7 +82,7 @@ export async function plannedMovesKeepNewKeys(seed: number): Promise<void> {
   assert(problems.length === 0, () => problems[0]!);
   // A new host has only what is stored.
   await cluster.run(cluster.node(host).stop({ drain: 20_000 }));
-  await start('y@y.sim');
+  await cluster.start('y@y.sim', optionsOf('y@y.sim'));
   await cluster.advance(10_000);
   const counts = await cluster.run(Promise.all(keys.map((key) => key.get())));
   const wrong = counts.findIndex((count) => count !== 1);

@@ -1,6 +1,6 @@
 import { entity, hosts, limiter, memory, ReplyError, TaskCancelledError } from '../../src/index.ts';
 import { Database } from '../../src/testing/explore/database.ts';
-import type { SimCluster } from '../../src/testing/index.ts';
+import type { SimCluster, SimNodeOptions } from '../../src/testing/index.ts';
 import { pick } from '../durable/storage/keys.ts';
 import { assert, names, randomOf, simulate } from './common.ts';
 import { type Part, programOf } from './workloads/scoped-programs.ts';
@@ -149,18 +149,17 @@ export async function scopesOwnTheirWork(seed: number): Promise<void> {
     const isPlanned = code === 'TASK_STUCK' && String(line).includes('503');
     if (!isPlanned && /job\/|Assertion/.test(String(line))) world.problems.push(String(line));
   };
-  const start = (name: string) =>
-    cluster.start(name, {
-      entities,
-      storage: database?.storageOf(name) ?? states,
-      discovery: hosts(all),
-      log: { debug() {}, info() {}, warn() {}, error },
-    });
+  const optionsOf = (name: string): SimNodeOptions => ({
+    entities,
+    storage: database?.storageOf(name) ?? states,
+    discovery: hosts(all),
+    log: { debug() {}, info() {}, warn() {}, error },
+  });
   const ask = (key: string, method: string) =>
     cluster.run(cluster.node(all[0]!).client(Job(key), { retry: true, timeout: 120_000 })[method](), {
       withinMs: 130_000,
     });
-  for (const name of all) await start(name);
+  for (const name of all) await cluster.start(name, optionsOf(name));
 
   await ask('top', 'start');
   let cancelledMs = Infinity;
@@ -180,7 +179,7 @@ export async function scopesOwnTheirWork(seed: number): Promise<void> {
       cluster.crash(name, { silently: false });
     }
     await cluster.advance(pick(random, [0, 0, 3_000]));
-    await start(name);
+    await cluster.start(name, optionsOf(name));
   }
   const hasEnded = ({ status }) => ['idle', 'done', 'failed'].includes(status);
   for (let ms = 5_000; ms < 1_000_000 && !hasEnded(await ask('top', 'look')); ms *= 2)

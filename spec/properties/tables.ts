@@ -1,6 +1,11 @@
-import { copies, files, memory, type Node, type Storage, startNode } from '../../src/index.ts';
+import { copies, files, memory, type Storage, startNode } from '../../src/index.ts';
 import { Database } from '../../src/testing/explore/database.ts';
-import { converged, type SeededRandom, type SimCluster } from '../../src/testing/index.ts';
+import {
+  converged,
+  type SeededRandom,
+  type SimCluster,
+  type SimNodeOptions,
+} from '../../src/testing/index.ts';
 import { pick } from '../durable/storage/keys.ts';
 import { jsonStorage } from '../durable/storage/storage-backends.ts';
 import { randomOf, simulate, TICK_MS } from './common.ts';
@@ -29,13 +34,12 @@ export async function tablesAreSortedMaps(seed: number): Promise<void> {
     if (kind === 'database') return slow(database.storageOf(name));
     return kind === 'copies' ? copies(2) : shared;
   };
-  const start = (name: string) =>
-    cluster.start(name, {
-      entities: [workload.Tables],
-      storage: storageOf(name),
-      netTickTime: TICK_MS,
-      log: 'silent',
-    });
+  const optionsOf = (name: string): SimNodeOptions => ({
+    entities: [workload.Tables],
+    storage: storageOf(name),
+    netTickTime: TICK_MS,
+    log: 'silent',
+  });
   /** It begins in a timer of the node, so that the timers of local handlers belong to that node too. */
   const burstOn = (name: string, node = cluster.node(name)): Promise<unknown> =>
     new Promise((resolve) =>
@@ -46,7 +50,7 @@ export async function tablesAreSortedMaps(seed: number): Promise<void> {
       }),
     );
   const settle = () => cluster.until(converged, { withinMs: 120_000 });
-  for (const name of NAMES) await start(name);
+  for (const name of NAMES) await cluster.start(name, optionsOf(name));
   await settle();
 
   for (let round = 0; round < ROUNDS; round += 1) {
@@ -64,7 +68,7 @@ export async function tablesAreSortedMaps(seed: number): Promise<void> {
       cluster.heal();
     }
     await cluster.run(calls);
-    if (fault === 'crash' || fault === 'move') await start(other!);
+    if (fault === 'crash' || fault === 'move') await cluster.start(other!, optionsOf(other!));
     if (fault !== undefined) await settle();
   }
   await cluster.advance(15_000);
@@ -78,16 +82,15 @@ async function inFiles(
   random: SeededRandom,
   slow: (storage: Storage) => Storage,
 ): Promise<void> {
-  const start = (): Promise<Node> =>
-    startNode({ entities: [workload.Tables], storage: slow(files('data')), log: 'silent' });
+  const host = () => ({ entities: [workload.Tables], storage: slow(files('data')), log: 'silent' }) as const;
   for (let round = 0; round < ROUNDS; round += 5) {
     await cluster.as('app', async () => {
-      const node = await start();
+      const node = await startNode(host());
       for (let left = 4; left > 0; left -= 1) await workload.burst(node);
       void workload.burst(node);
     });
     await cluster.advance(random.between(0, 60));
     cluster.crash('app');
   }
-  await cluster.as('app', async () => await workload.check(await start(), true));
+  await cluster.as('app', async () => await workload.check(await startNode(host()), true));
 }

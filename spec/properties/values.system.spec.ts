@@ -99,18 +99,18 @@ interface Backend {
 /** A host, a node that hosts nothing, and a browser of each. */
 async function worldOf(backend: Backend) {
   const nodes = await openNodes();
-  const start = () => nodes.start({ entities: [Box], storage: backend.open() });
+  const host = () => ({ entities: [Box], storage: backend.open() });
   const other = await nodes.start();
   const world = {
     other,
-    host: await start(),
+    host: await nodes.start(host()),
     local: (key: string) => world.host.client(Box(key), PATIENT),
     remote: (key: string) => other.client(Box(key), PATIENT),
     async restart(overlaps: boolean): Promise<void> {
-      const next = overlaps ? await start() : undefined;
+      const next = overlaps ? await nodes.start(host()) : undefined;
       await next?.connect(world.host.name);
       await world.host.stop({ drain: 30_000 });
-      world.host = next ?? (await start());
+      world.host = next ?? (await nodes.start(host()));
       await other.connect(world.host.name);
     },
     close: () => nodes.close(),

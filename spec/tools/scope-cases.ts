@@ -56,7 +56,7 @@ const Trip = entity('trip', { state: {} }, (self, key) => {
 });
 
 /** Starts a node with one run of each body. */
-export async function startTrips(nodes: Nodes, options: NodeOptions = {}): Promise<Node> {
+export async function nodeWithTrips(nodes: Nodes, options: NodeOptions = {}): Promise<Node> {
   const node = await nodes.start({ entities: [Trip, Hotel], storage: memory(), ...options });
   nodes.atEnd(() => endBooking());
   await node.client(Hotel('ritz')).ping();

@@ -103,14 +103,13 @@ describe.each(['a method', 'a run', 'a removal'])(
         };
       });
       const storage = memory();
-      const start = (idempotencyTtl: number) =>
-        nodes.start({ entities: [Till.with({ idempotencyTtl })], storage });
-      const old = await start(from);
+      const host = (idempotencyTtl: number) => ({ entities: [Till.with({ idempotencyTtl })], storage });
+      const old = await nodes.start(host(from));
       await old.client(Till('1')).touch();
       if (commits) expect(await pay(old, Till)).toBe(1);
       await old.stop();
       vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + hours * HOUR });
-      const node = await start(to);
+      const node = await nodes.start(host(to));
       // A write deletes the receipts that have expired.
       await node.client(Till('1')).touch();
       expect([await pay(node, Till, { ageMs: hours * HOUR, lingers: true }), runs]).toEqual([outcome, 1]);

@@ -13,6 +13,7 @@ import {
 import { runtimeOf } from '../../../src/node.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
 import { seedsFor } from '../../support/seeds.ts';
+import { startEach } from '../../support/simulated.ts';
 
 let cluster: SimCluster;
 let a: Node;
@@ -87,8 +88,7 @@ describe.each(seedsFor(3))('with seed %i', (seed) => {
   beforeEach(async () => {
     [lives, notes] = [[], []];
     cluster = new SimCluster({ seed });
-    const start = (id: string) => cluster.start(`${id}@${id}.sim`, { discovery: {} });
-    [a, b, c] = [await start('a'), await start('b'), await start('c')];
+    [a, b, c] = await startEach(cluster, ['a@a.sim', 'b@b.sim', 'c@c.sim'], { discovery: {} });
     await run(Promise.all([a.connect(b.name), a.connect(c.name), b.connect(c.name)]));
     await cluster.advance(5_000);
   });

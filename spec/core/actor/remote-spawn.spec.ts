@@ -16,6 +16,7 @@ import { runtimeOf } from '../../../src/node.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
 import { errorNaming } from '../../support/messages.ts';
 import { seedsFor } from '../../support/seeds.ts';
+import { startEach } from '../../support/simulated.ts';
 import { slowExcept } from '../../support/slow.ts';
 
 let cluster: SimCluster;
@@ -65,9 +66,8 @@ describe.each(seedsFor(20))('with seed %i', (seed) => {
     setups = [];
     cluster = new SimCluster({ seed });
     // Without discovery, the nodes stay apart until a test connects them.
-    const start = (id: string) =>
-      cluster.start(`${id}@${id}.sim`, { actors: [Counter, Hanging], discovery: {} });
-    [a, b, c] = [await start('a'), await start('b'), await start('c')];
+    const options = { actors: [Counter, Hanging], discovery: {} };
+    [a, b, c] = await startEach(cluster, ['a@a.sim', 'b@b.sim', 'c@c.sim'], options);
   });
   afterEach(() => cluster.dispose());
 

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { actor, atom, child, global, mfa, type Node, type Self, supervisor } from '../../../src/index.ts';
 import { runtimeOf } from '../../../src/node.ts';
-import { useCluster } from '../../support/simulated.ts';
+import { startEach, useCluster } from '../../support/simulated.ts';
 
 let a: Node;
 let b: Node;
@@ -32,8 +32,7 @@ const startOn = (node: Node, options: object) =>
 
 const cluster = useCluster({ seed: 1, encodeLocal: false });
 beforeEach(async () => {
-  const start = (id: string) => cluster.start(`${id}@${id}.sim`, { actors: [Worker, Doomed], discovery: {} });
-  [a, b] = [await start('a'), await start('b')];
+  [a, b] = await startEach(cluster, ['a@a.sim', 'b@b.sim'], { actors: [Worker, Doomed], discovery: {} });
 });
 
 describe.each(

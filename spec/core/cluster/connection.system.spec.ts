@@ -364,7 +364,7 @@ it('a node that has stopped closes a connection that the operating system accept
 it('a connection waits busily for its next bytes as long as the option `busyWait` says', async () => {
   const env = platformEnv();
   const b = await nodes.start();
-  const startRecorded = async (options: NodeOptions): Promise<readonly [Node, readonly number[]]> => {
+  const nodeWithRecordedWaits = async (options: NodeOptions): Promise<readonly [Node, readonly number[]]> => {
     const asked: number[] = [];
     const streams: Streams = {
       ...env.streams,
@@ -380,12 +380,12 @@ it('a connection waits busily for its next bytes as long as the option `busyWait
     [{}, 0],
     [{ busyWait: 1.5 }, 1.5],
   ] as const) {
-    const [a, asked] = await startRecorded(options);
+    const [a, asked] = await nodeWithRecordedWaits(options);
     await a.connect(b.name);
     expect(asked[0]).toBe(ms);
   }
   // The node does not wait busily for a peer with another cookie, or for the port mapper.
-  const [other, asked] = await startRecorded({ cookie: 'another' });
+  const [other, asked] = await nodeWithRecordedWaits({ cookie: 'another' });
   await expect(other.connect(b.name)).rejects.toThrow(HandshakeError);
   expect(asked).toEqual([]);
 });
@@ -395,7 +395,7 @@ describe('ticks', () => {
 
   it('keep an idle connection open', async () => {
     const env = platformEnv();
-    const start = async () => {
+    const nodeWithCountedTicks = async () => {
       const ticked = ticks(12);
       const streams = watchedStreams(env.streams, ticked.heard);
       const log = { write: nodes.write };
@@ -403,8 +403,8 @@ describe('ticks', () => {
       const node = await nodes.start({ ...options, registry: false, env: { ...env, log, streams } });
       return [node, ticked.all] as const;
     };
-    const [a, aTicked] = await start();
-    const [b, bTicked] = await start();
+    const [a, aTicked] = await nodeWithCountedTicks();
+    const [b, bTicked] = await nodeWithCountedTicks();
     const events = [history(a), history(b)];
     await a.connect(b.name);
     await Promise.all([aTicked, bTicked]);

@@ -10,7 +10,7 @@ import { CertificateTls, checkTls, type Tls, type TlsSettings } from '../../../s
 import { platformEnv } from '../../../src/core/platform/node/index.ts';
 import { hasProvenKey } from '../../../src/core/platform/node/tls-key.ts';
 import type { SharedKey, Stream } from '../../../src/core/platform/streams.ts';
-import { actor, at, gossip, type Node, type TlsOptions } from '../../../src/index.ts';
+import { actor, at, gossip, type Node, type NodeOptions, type TlsOptions } from '../../../src/index.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
 import { Authority, Files } from '../../support/certificates.ts';
 import { compiled } from '../../support/compiled.ts';
@@ -26,7 +26,7 @@ const certificates: TlsOptions = { ...certificate, ca: authority.cert };
 
 const nodes = useNodes();
 
-const start = (alive: string, more = {}) => nodes.named(alive, { tls: 'cookie', ...more });
+const secure = { tls: 'cookie' } as const;
 
 async function refusal(from: Node, to: Node): Promise<string> {
   const message = await from.connect(to.name).then(
@@ -54,7 +54,7 @@ describe("with tls: 'cookie'", () => itRotatesCookies({ tls: 'cookie' }));
 
 describe("two nodes with tls: 'cookie'", () => {
   it('can connect and share global names', async () => {
-    const [a, b] = [await start('a'), await start('b')];
+    const [a, b] = await nodes.pair(secure);
     expect(await a.ping(b.name)).toBe('pong');
     const sink = collector(b, 'sink');
     const big = 'x'.repeat(3_000_000);
@@ -70,16 +70,16 @@ describe("two nodes with tls: 'cookie'", () => {
   it('find each other by gossip', async () => {
     const port = await freeUdpPort();
     const discovery = () => gossip({ port, multicastIf: '127.0.0.1' });
-    const a = await start('a', { discovery: discovery() });
+    const a = await nodes.named('a', { ...secure, discovery: discovery() });
     const name = nodes.name('b');
     const up = once(a, 'nodeup', name);
-    const b = await start('b', { name, discovery: discovery() });
+    const b = await nodes.named('b', { ...secure, name, discovery: discovery() });
     await up;
     expect(await b.ping(a.name)).toBe('pong');
   });
 
   it('keep one connection if they connect to each other at the same time', { tags: 'slow' }, async () => {
-    const [a, b] = [await start('a'), await start('b')];
+    const [a, b] = await nodes.pair(secure);
     for (let round = 0; round < 20; round++) {
       await Promise.all([a.connect(b.name), b.connect(a.name)]);
       expect([a.inspect().connections.length, b.inspect().connections.length]).toEqual([1, 1]);
@@ -91,9 +91,9 @@ describe("two nodes with tls: 'cookie'", () => {
 
   it('use the cookies of the option `cookies` for the peers that it lists', async () => {
     const names = [nodes.name('a'), nodes.name('b')] as const;
-    const a = await start('a', { name: names[0], cookies: { [names[1]]: 'of-two' } });
-    const b = await start('b', { name: names[1], cookies: { [names[0]]: 'of-two' } });
-    const c = await start('c');
+    const a = await nodes.named('a', { ...secure, name: names[0], cookies: { [names[1]]: 'of-two' } });
+    const b = await nodes.named('b', { ...secure, name: names[1], cookies: { [names[0]]: 'of-two' } });
+    const c = await nodes.named('c', secure);
     expect(await a.ping(b.name)).toBe('pong');
     expect(await c.ping(a.name)).toBe('pong');
     expect(await b.ping(c.name)).toBe('pong');
@@ -120,8 +120,8 @@ describe('an attacker between two nodes', () => {
     return relay;
   }
 
-  async function talk(begin: (alive: string) => Promise<Node>): Promise<Relay> {
-    const [a, b] = [await begin('a'), await begin('b')];
+  async function talk(options: NodeOptions): Promise<Relay> {
+    const [a, b] = await nodes.pair(options);
     const relay = await relayTo(b);
     await a.connect(b.name, { port: relay.port });
     const sink = collector(b, 'sink');
@@ -131,17 +131,17 @@ describe('an attacker between two nodes', () => {
   }
 
   it('cannot read messages, but could read them without TLS', async () => {
-    const blind = await talk(start);
+    const blind = await talk(secure);
     expect(blind.text).not.toContain(secret);
     expect(blind.text).not.toContain('sink');
     const { env } = nodes.options();
     const withoutTls = { ...env!, streams: { ...env!.streams, sharesKeys: false } };
-    const plain = await talk((alive) => nodes.named(alive, { env: withoutTls }));
+    const plain = await talk({ env: withoutTls });
     expect(plain.text).toContain(secret);
   });
 
   it('cannot change a message, because the receiver then closes the connection', async () => {
-    const [a, b] = [await start('a'), await start('b')];
+    const [a, b] = await nodes.pair(secure);
     const relay = await relayTo(b);
     await a.connect(b.name, { port: relay.port });
     const sink = collector(b, 'sink');
@@ -157,14 +157,14 @@ describe('an attacker between two nodes', () => {
   });
 
   it('cannot connect a node to a different node than the requested one', async () => {
-    const [a, c] = [await start('a'), await start('c')];
+    const [a, c] = [await nodes.named('a', secure), await nodes.named('c', secure)];
     const relay = await relayTo(c);
     await expect(a.connect(nodes.name('b'), { port: relay.port })).rejects.toThrow();
     expect([a.nodes('connected'), c.nodes('connected')]).toEqual([[], []]);
   });
 
   it('cannot connect a node to itself under another name', async () => {
-    const a = await start('a');
+    const a = await nodes.named('a', secure);
     const relay = await relayTo(a);
     const controller = new AbortController();
     const connected = a.connect(nodes.name('b'), { port: relay.port, signal: controller.signal });
@@ -179,14 +179,14 @@ describe('an attacker between two nodes', () => {
 
 describe('a peer without the cookie', () => {
   it('is refused if it has another cookie, and both sides report this reason', async () => {
-    const [a, b] = [await start('a'), await start('b', { cookie: 'another' })];
+    const [a, b] = [await nodes.named('a', secure), await nodes.named('b', { ...secure, cookie: 'another' })];
     expect(await refusal(a, b)).toMatch(naming('refuses', 'option cookie', 'option tls', "'cookie'"));
     await nodes.logged(naming(/127\.0\.0\.1:\d+/, 'another cookie', 'another cluster'));
   });
 
   it('is refused if it uses the cookie of the cluster, but the option `cookies` has another cookie for its name', async () => {
-    const liar = await start('liar');
-    const a = await start('a', { cookies: { [liar.name]: 'of-two' } });
+    const liar = await nodes.named('liar', secure);
+    const a = await nodes.named('a', { ...secure, cookies: { [liar.name]: 'of-two' } });
     expect(await refusal(liar, a)).toContain('not_allowed');
     await nodes.logged(naming('not allowed', 'proven another cookie'));
   });
@@ -195,7 +195,7 @@ describe('a peer without the cookie', () => {
     ['certificates', certificates],
     ['certificates and TLS 1.2', { ...certificates, maxVersion: 'TLSv1.2' }],
   ] as const)('is refused if it uses %s, and both sides mention the option `tls`', async (_, tls) => {
-    const [a, b] = [await start('a'), await start('b', { tls })];
+    const [a, b] = [await nodes.named('a', secure), await nodes.named('b', { tls })];
     expect(await refusal(a, b)).toMatch(/option tls/);
     await nodes.logged(/failed at tls: .*option tls/);
     nodes.log.length = 0;
@@ -204,7 +204,7 @@ describe('a peer without the cookie', () => {
   });
 
   it('is refused if it does not use TLS, and both sides mention the option `tls`', async () => {
-    const a = await start('a');
+    const a = await nodes.named('a', secure);
     const b = await nodes.named('b');
     expect(await refusal(a, b)).toMatch(/\(option tls\)/);
     await nodes.logged(naming('peer speaks TLS', 'option tls'));
@@ -268,7 +268,7 @@ describe('a TLS client that is not a node', () => {
     ['wants TLS 1.2', { maxVersion: 'TLSv1.2' }],
     ['wants TLS 1.2 without certificates', { maxVersion: 'TLSv1.2', ciphers: 'PSK:aNULL:@SECLEVEL=0' }],
   ])('is refused if it %s', async (_, options) => {
-    const a = await start('a');
+    const a = await nodes.named('a', secure);
     expect(await dial(a, options)).toMatch(/ALERT/);
     await nodes.logged(/failed at tls/);
   });
@@ -276,11 +276,11 @@ describe('a TLS client that is not a node', () => {
   it('is refused if it knows the name of the key, but not the key itself', async () => {
     const { id } = await keyOf(nodes.cookie);
     const pskCallback = () => ({ psk: Buffer.alloc(32), identity: id });
-    expect(await dial(await start('a'), { ...SUITE, pskCallback })).toMatch(/ALERT/);
+    expect(await dial(await nodes.named('a', secure), { ...SUITE, pskCallback })).toMatch(/ALERT/);
   });
 
   it('cannot resume a TLS session, because a client must prove for each connection that it knows the cookie', async () => {
-    const a = await start('a');
+    const a = await nodes.named('a', secure);
     const { id, secret } = await keyOf(nodes.cookie);
     const pskCallback = () => ({ psk: secret, identity: id });
     const first = (await dial(a, { ...SUITE, pskCallback })) as TLSSocket;
@@ -328,7 +328,7 @@ describe('a TLS stream', () => {
 
 describe("the option tls: 'cookie'", () => {
   it('causes an error if it is misspelt, and in a simulation', async () => {
-    await expect(start('a', { tls: 'cokie' as 'cookie' })).rejects.toThrow(
+    await expect(nodes.named('a', { tls: 'cokie' as 'cookie' })).rejects.toThrow(
       naming('tls:', "'cookie'", 'string of length 5'),
     );
     await using cluster = new SimCluster({ seed: 1 });
@@ -338,7 +338,7 @@ describe("the option tls: 'cookie'", () => {
   it('causes an error if the platform does not support shared keys, and the error names the alternative', async () => {
     const env = platformEnv();
     const streams = { ...env.streams, sharesKeys: false };
-    await expect(start('a', { env: { ...env, streams } })).rejects.toThrow(
+    await expect(nodes.named('a', { ...secure, env: { ...env, streams } })).rejects.toThrow(
       /tls: 'cookie' needs Node.js.*Use certificates/,
     );
   });

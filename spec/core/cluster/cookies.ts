@@ -6,8 +6,7 @@ import { once, useNodes } from '../../support/nodes.ts';
 export function itRotatesCookies(common: NodeOptions): void {
   const nodes = useNodes();
 
-  const start = (cookie: string | string[], more?: NodeOptions) =>
-    nodes.start({ ...common, cookie, hidden: true, ...more });
+  const withCookie = (cookie: string | string[]): NodeOptions => ({ ...common, cookie, hidden: true });
 
   async function connects(from: Node, to: Node): Promise<boolean> {
     if ((await from.ping(to.name)) === 'pang') return false;
@@ -18,26 +17,29 @@ export function itRotatesCookies(common: NodeOptions): void {
   }
 
   it('a node with two cookies connects to nodes with either, in both directions, and to no others', async () => {
-    const both = await start(['old', 'new']);
+    const both = await nodes.start(withCookie(['old', 'new']));
     for (const cookie of ['old', 'new', 'other']) {
-      const peer = await start(cookie);
+      const peer = await nodes.start(withCookie(cookie));
       const results = [await connects(peer, both), await connects(both, peer), await connects(both, peer)];
       expect(results, cookie).toEqual(Array(3).fill(cookie !== 'other'));
     }
   });
 
   it('two nodes whose first cookies differ can connect to each other at the same time', async () => {
-    const [a, b] = [await start(['old', 'new']), await start(['other', 'new'])];
+    const [a, b] = [
+      await nodes.start(withCookie(['old', 'new'])),
+      await nodes.start(withCookie(['other', 'new'])),
+    ];
     await Promise.all([a.connect(b.name), b.connect(a.name)]);
     expect([await a.ping(b.name), await b.ping(a.name)]).toEqual(['pong', 'pong']);
   });
 
   it('setCookie keeps open connections, and then only the new cookie is proven', async () => {
     const [node, member, old, fresh] = [
-      await start('old'),
-      await start('old'),
-      await start('old'),
-      await start('new'),
+      await nodes.start(withCookie('old')),
+      await nodes.start(withCookie('old')),
+      await nodes.start(withCookie('old')),
+      await nodes.start(withCookie('new')),
     ];
     await member.connect(node.name);
     // The last call wins, although the first one computes a key for longer.
@@ -50,8 +52,8 @@ export function itRotatesCookies(common: NodeOptions): void {
   });
 
   it('a node with a cookie of its own in `cookies` cannot use one of the list', async () => {
-    const peer = await start('new');
-    const node = await start(['old', 'new'], { cookies: { [peer.name]: 'old' } });
+    const peer = await nodes.start(withCookie('new'));
+    const node = await nodes.start({ ...withCookie(['old', 'new']), cookies: { [peer.name]: 'old' } });
     expect([await connects(peer, node), await connects(node, peer)]).toEqual([false, false]);
   });
 }

@@ -26,7 +26,7 @@ const objects = (count: number) => new Array(count).fill({ a: 1 });
 const REFUSAL = /message of \d{7,} bytes.*heap of 64 MB.*--max-old-space-size/;
 const PATIENT = { timeout: 60_000 };
 
-async function startSmall(options: NodeOptions) {
+async function connectToSmallHeap(options: NodeOptions) {
   const node = await nodes.start(options);
   const { env: _env, ...small } = nodes.options(options);
   const child = fork(compiled('spec/core/cluster/small-heap-program'), [JSON.stringify(small)], {
@@ -44,14 +44,14 @@ slowExcept(describe, 0).each(['msgpack', 'etf'] as const)(
   'a node with a small heap and the payload %s',
   (payload) => {
     it('refuses a call that cannot fit, and then takes one that needs half of the heap', async () => {
-      const { counter, events } = await startSmall({ payload });
+      const { counter, events } = await connectToSmallHeap({ payload });
       await expect(counter.count(objects(2_200_000))).rejects.toThrow(REFUSAL);
       expect(await counter.count(objects(450_000))).toBe(450_000);
       expect(events).toEqual([]);
     });
 
     it('refuses a long list, text, map or object, but takes bytes', { tags: 'slow' }, async () => {
-      const { counter } = await startSmall({ payload });
+      const { counter } = await connectToSmallHeap({ payload });
       const map = new Map(Array.from({ length: 2_200_000 }, (_, key) => [key, 1]));
       const record = Object.fromEntries(Array.from({ length: 750_000 }, (_, key) => [`k${key}`, 1]));
       for (const value of [record, new Array(9_000_000).fill(1), '€'.padEnd(35_000_000), map])
@@ -60,13 +60,13 @@ slowExcept(describe, 0).each(['msgpack', 'etf'] as const)(
     });
 
     it('takes a list that begins with an object whose keys would not fit', { tags: 'slow' }, async () => {
-      const { counter } = await startSmall({ payload });
+      const { counter } = await connectToSmallHeap({ payload });
       const byNumber = { ...new Array(1_800_000).fill(1) };
       expect(await counter.count([byNumber, ...objects(100)])).toBe(101);
     });
 
     it('survives such a cast, call of an entity, reply and spawn', { tags: 'slow' }, async () => {
-      const { node, name, counter, events } = await startSmall({ payload });
+      const { node, name, counter, events } = await connectToSmallHeap({ payload });
       const many = objects(2_200_000);
       node.spawn(
         actor('source', () => ({ get: () => many })),

@@ -70,7 +70,7 @@ it('the connection stays as it is if as much goes back', { tags: 'slow' }, async
 });
 
 /** Starts a node that counts the sockets that it opens. */
-async function startCounting(fails = false) {
+async function nodeWithCountedSockets(fails = false) {
   const { streams } = platformEnv();
   const opened: number[] = [];
   const counting: typeof streams = {
@@ -88,7 +88,7 @@ async function startCounting(fails = false) {
 }
 
 it('a node that cannot reach the sender tries once, and goes on', async () => {
-  const { node: b, opened } = await startCounting(true);
+  const { node: b, opened } = await nodeWithCountedSockets(true);
   const a = await nodeWithSink();
   while (opened.length < 2) await stream(a, b);
   await stream(a, b);
@@ -100,7 +100,7 @@ it('a node that cannot reach the sender tries once, and goes on', async () => {
 });
 
 it('a node opens no socket to a sender that does not listen', async () => {
-  const { node: b, opened } = await startCounting();
+  const { node: b, opened } = await nodeWithCountedSockets();
   const a = await nodeWithSink({ listen: false });
   await stream(a, b);
   await stream(a, b);
@@ -110,7 +110,7 @@ it('a node opens no socket to a sender that does not listen', async () => {
 slowExcept(it, 0).each(['connect', 'hosts'])(
   'messages do not bypass a proxy whose address %s() has got',
   async (how) => {
-    const { node: b, opened } = await startCounting();
+    const { node: b, opened } = await nodeWithCountedSockets();
     const proxy = createServer((socket) => {
       const far = connect(b.port!, '127.0.0.1');
       for (const one of [socket, far]) one.on('error', () => {});

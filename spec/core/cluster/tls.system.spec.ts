@@ -24,9 +24,6 @@ const good = () => authority.issue({ commonName: 'node', hosts: HOSTS });
 
 const nodes = useNodes();
 
-const start = (alive: string, options: TlsOptions, more = {}) =>
-  nodes.named(alive, { tls: options, ...more });
-
 const logged = () => nodes.log.map(({ message }) => message).join('\n');
 
 async function refused(from: Node, to: Node): Promise<Error> {
@@ -48,7 +45,7 @@ describe('two nodes with certificates of the same certificate authority', () => 
   it('learn that an intermediate authority needs its root in tls.ca', async () => {
     const own = new Authority('cluster', authority);
     const trusting = (alive: string, ca: string[]) =>
-      start(alive, tls(own.issue({ commonName: 'node', hosts: HOSTS }), { ca }));
+      nodes.named(alive, { tls: tls(own.issue({ commonName: 'node', hosts: HOSTS }), { ca }) });
     const [a, b] = [await trusting('a', [own.cert]), await trusting('b', [own.cert, authority.cert])];
     expect((await refused(a, b)).message).toMatch(naming('root certificate', 'tls.ca'));
     expect(await (await trusting('c', [own.cert, authority.cert])).ping(b.name)).toBe('pong');
@@ -56,7 +53,10 @@ describe('two nodes with certificates of the same certificate authority', () => 
 
   it.each(['TLSv1.2', 'TLSv1.3'] as const)('can connect over %s', async (version) => {
     const options = { minVersion: version, maxVersion: version };
-    const [a, b] = await Promise.all([start('a', tls(good(), options)), start('b', tls(good(), options))]);
+    const [a, b] = await Promise.all([
+      nodes.named('a', { tls: tls(good(), options) }),
+      nodes.named('b', { tls: tls(good(), options) }),
+    ]);
     expect(await a.ping(b.name)).toBe('pong');
     const sink = collector(b, 'sink');
     const big = 'x'.repeat(3_000_000);
@@ -73,7 +73,10 @@ describe('two nodes with certificates of the same certificate authority', () => 
       key: JSON.stringify(key),
       ca: `'${authority.cert}'`,
     };
-    const [a, b] = await Promise.all([start('a', typed), start('b', tls(good()))]);
+    const [a, b] = await Promise.all([
+      nodes.named('a', { tls: typed }),
+      nodes.named('b', { tls: tls(good()) }),
+    ]);
     expect(await a.ping(b.name)).toBe('pong');
   });
 
@@ -93,9 +96,9 @@ describe('two nodes with certificates of the same certificate authority', () => 
       ca: [files.write('ca.pem', authority.cert), otherAuthority.cert],
       passphrase: 'sesame',
     };
-    const [a, b] = [await start('a', options), await start('b', tls(good()))];
+    const [a, b] = [await nodes.named('a', { tls: options }), await nodes.named('b', { tls: tls(good()) })];
     expect(await a.ping(b.name)).toBe('pong');
-    await expect(start('c', { ...options, passphrase: 'wrong' })).rejects.toThrow(
+    await expect(nodes.named('c', { tls: { ...options, passphrase: 'wrong' } })).rejects.toThrow(
       /tls.key: .* whose passphrase is wrong/,
     );
     expect(logged()).not.toContain('sesame');
@@ -108,11 +111,11 @@ describe('two nodes with certificates of the same certificate authority', () => 
       cert: files.write('cert.pem', cert),
       key: files.write('key.pem', key),
     });
-    const renewed = await start('renewed', tls(write(good())));
+    const renewed = await nodes.named('renewed', { tls: tls(write(good())) });
     const [caller, called, other] = await Promise.all([
-      start('caller', tls(good())),
-      start('called', tls(good())),
-      start('other', tls(good())),
+      nodes.named('caller', { tls: tls(good()) }),
+      nodes.named('called', { tls: tls(good()) }),
+      nodes.named('other', { tls: tls(good()) }),
     ]);
     expect(await caller.ping(renewed.name)).toBe('pong');
     // The errors about this expired certificate show that the node uses it, both as a server and as a client.
@@ -131,7 +134,10 @@ describe('two nodes with certificates of the same certificate authority', () => 
   });
 
   it('keep one connection if they connect to each other at the same time', async () => {
-    const [a, b] = await Promise.all([start('a', tls(good())), start('b', tls(good()))]);
+    const [a, b] = await Promise.all([
+      nodes.named('a', { tls: tls(good()) }),
+      nodes.named('b', { tls: tls(good()) }),
+    ]);
     for (let round = 0; round < 20; round++) {
       await Promise.all([a.connect(b.name), b.connect(a.name)]);
       expect([a.inspect().connections.length, b.inspect().connections.length]).toEqual([1, 1]);
@@ -145,10 +151,13 @@ describe('two nodes with certificates of the same certificate authority', () => 
       server: good(),
       client,
     });
-    const [a, b] = [await start('a', options(good())), await start('b', tls(good()))];
+    const [a, b] = [
+      await nodes.named('a', { tls: options(good()) }),
+      await nodes.named('b', { tls: tls(good()) }),
+    ];
     expect(await a.ping(b.name)).toBe('pong');
     await disconnect(a, b);
-    const c = await start('c', options(otherAuthority.issue({ commonName: 'node' })));
+    const c = await nodes.named('c', { tls: options(otherAuthority.issue({ commonName: 'node' })) });
     expect((await refused(c, b)).message).toMatch(naming('certificate', 'ours', 'not signed'));
     expect(await b.ping(c.name)).toBe('pong');
   });
@@ -181,7 +190,10 @@ describe('a certificate', () => {
     it.each(cases)(
       '%s is refused, whichever node connects to the other',
       async (_, certificate, reason, ours) => {
-        const [a, b] = [await start('a', tls(good(), only)), await start('b', tls(certificate(), only))];
+        const [a, b] = [
+          await nodes.named('a', { tls: tls(good(), only) }),
+          await nodes.named('b', { tls: tls(certificate(), only) }),
+        ];
         const error = await refused(a, b);
         expect(error).toMatchObject({ code: 'ConnectionError', message: expect.stringMatching(reason) });
         expect(error.message).toContain(`port ${b.port}`);
@@ -193,13 +205,13 @@ describe('a certificate', () => {
         expect(told.message).toMatch(ours);
         expect(await nodes.logged(reason)).toMatch(/^127\.0\.0\.1:\d+ failed at tls: its/);
         expect(a.inspect().counters['handshake.failed']).toBe(1);
-        expect(await a.ping((await start('c', tls(good(), only))).name)).toBe('pong');
+        expect(await a.ping((await nodes.named('c', { tls: tls(good(), only) })).name)).toBe('pong');
       },
     );
 
     it('that is missing prevents the connection, and both sides report this reason', async () => {
-      const a = await start('a', tls(good(), only));
-      const b = await start('b', { ca: authority.cert, server: good(), ...only });
+      const a = await nodes.named('a', { tls: tls(good(), only) });
+      const b = await nodes.named('b', { tls: { ca: authority.cert, server: good(), ...only } });
       const wanted =
         version === 'TLSv1.2' ? /or it requires a certificate/ : /it requires a certificate from us/;
       expect((await refused(b, a)).message).toMatch(wanted);
@@ -219,36 +231,37 @@ describe('a certificate', () => {
   );
 
   it('that the server refuses without an alert causes an error that refers to the log of the server', async () => {
-    const b = await start('b', tls(good(), { ca: otherAuthority.cert }));
-    const error = await refused(await start('a', tls(good())), b);
+    const b = await nodes.named('b', { tls: tls(good(), { ca: otherAuthority.cert }) });
+    const error = await refused(await nodes.named('a', { tls: tls(good()) }), b);
     expect(error.message).toMatch(/refuse[sd] our certificate: the log of that node/);
   });
 
   it('for another host is refused, unless `checkHost` is false', async () => {
-    const b = await start(
-      'b',
-      tls(authority.issue({ commonName: 'node', hosts: ['far.example', '10.0.0.1'] })),
-    );
-    const a = await start('a', tls(good()));
+    const b = await nodes.named('b', {
+      tls: tls(authority.issue({ commonName: 'node', hosts: ['far.example', '10.0.0.1'] })),
+    });
+    const a = await nodes.named('a', { tls: tls(good()) });
     const error = await refused(a, b);
     expect(error.message).toMatch(naming('another host', "127.0.0.1 is not in the cert's list", '10.0.0.1'));
-    const lenient = await start('c', tls(good(), { checkHost: false }));
+    const lenient = await nodes.named('c', { tls: tls(good(), { checkHost: false }) });
     expect(await lenient.ping(b.name)).toBe('pong');
   });
 
   it('is required from clients, unless `requireCertificate` is false', async () => {
-    const a = await start('a', tls(good()));
+    const a = await nodes.named('a', { tls: tls(good()) });
     const client = await bare();
     await expect(handshaken(client, a)).rejects.toThrow();
     await nodes.logged(/it sent no certificate/);
-    const lenient = await start('b', tls(good(), { requireCertificate: false }));
+    const lenient = await nodes.named('b', { tls: tls(good(), { requireCertificate: false }) });
     await handshaken(await bare(), lenient);
   });
 
   it('is not checked if `verify` is false', async () => {
     const [a, b] = [
-      await start('a', { ...otherAuthority.issue({ commonName: 'a' }), verify: false }),
-      await start('b', { ...authority.issue({ commonName: 'b', days: [-9, -8] }), verify: false }),
+      await nodes.named('a', { tls: { ...otherAuthority.issue({ commonName: 'a' }), verify: false } }),
+      await nodes.named('b', {
+        tls: { ...authority.issue({ commonName: 'b', days: [-9, -8] }), verify: false },
+      }),
     ];
     expect(await a.ping(b.name)).toBe('pong');
     await disconnect(a, b);
@@ -329,9 +342,9 @@ describe('the option `checkNodeName`', () => {
       asked.push([nodeName, ipAddresses]);
       return commonNames.includes('node');
     };
-    const b = await start('b', tls(good()));
-    const a = await start('a', tls(good(), { checkNodeName: rule }));
-    const c = await start('c', tls(authority.issue({ commonName: 'c', hosts: HOSTS })));
+    const b = await nodes.named('b', { tls: tls(good()) });
+    const a = await nodes.named('a', { tls: tls(good(), { checkNodeName: rule }) });
+    const c = await nodes.named('c', { tls: tls(authority.issue({ commonName: 'c', hosts: HOSTS })) });
     expect([await a.ping(b.name), await a.ping(c.name), await c.ping(a.name)]).toEqual([
       'pong',
       'pang',
@@ -368,8 +381,8 @@ describe('the option `checkNodeName`', () => {
     ],
     ['returns another value', () => 'yes', /tls\.checkNodeName returned string; expected true or false/],
   ])('refuses a node if the function %s, and reports this reason', async (_, rule, reason) => {
-    const a = await start('a', tls(good(), { checkNodeName: rule as () => boolean }));
-    const b = await start('b', tls(good()));
+    const a = await nodes.named('a', { tls: tls(good(), { checkNodeName: rule as () => boolean }) });
+    const b = await nodes.named('b', { tls: tls(good()) });
     const told = await refused(b, a);
     expect(told).toMatchObject({ code: 'HandshakeError', message: expect.stringContaining('not_allowed') });
     const line = await nodes.logged(reason);
@@ -383,12 +396,12 @@ describe('the option `checkNodeName`', () => {
     const bName = nodes.name('b');
     const unnamed = authority.issue({ hosts: HOSTS });
     const [a, b] = [
-      await start('a', tls(good(), { checkNodeName: true })),
+      await nodes.named('a', { tls: tls(good(), { checkNodeName: true }) }),
       await nodes.start({ name: bName, tls: tls(authority.issue({ hosts: HOSTS, emails: [bName] })) }),
     ];
     expect([await b.ping(a.name)]).toEqual(['pong']);
     await disconnect(a, b);
-    const c = await start('c', tls(unnamed));
+    const c = await nodes.named('c', { tls: tls(unnamed) });
     expect((await refused(c, a)).message).toContain('not_allowed');
     await nodes.logged(/it names none/);
   });
@@ -396,7 +409,7 @@ describe('the option `checkNodeName`', () => {
 
 describe('a node with TLS', () => {
   it('and a node without TLS cannot connect to each other, and both report the reason', async () => {
-    const [a, b] = [await start('a', tls(good())), await nodes.named('b')];
+    const [a, b] = [await nodes.named('a', { tls: tls(good()) }), await nodes.named('b')];
     expect((await refused(a, b)).message).toMatch(/closed during the TLS handshake .*\(option tls\)/);
     await nodes.logged(naming('peer speaks TLS', 'option tls'));
     expect((await refused(b, a)).message).toMatch(naming('peer speaks TLS', 'option tls'));
@@ -412,7 +425,8 @@ describe('a node with TLS', () => {
       isOver = fn;
       return undefined;
     };
-    const a = await start('a', tls(good()), {
+    const a = await nodes.named('a', {
+      tls: tls(good()),
       limits: { setupMs },
       env: { ...env, clock: { ...env.clock, setTimeout } },
     });
@@ -430,7 +444,7 @@ describe('a node with TLS', () => {
   });
 
   it('accepts other peers even if sockets that send nothing have reached limits.unauthenticatedSockets', async () => {
-    const a = await start('a', tls(good()), { limits: { unauthenticatedSockets: 3 } });
+    const a = await nodes.named('a', { tls: tls(good()), limits: { unauthenticatedSockets: 3 } });
     const dial = () => {
       const socket = connect(a.port!, '127.0.0.1');
       nodes.atEnd(() => socket.destroy());
@@ -446,7 +460,7 @@ describe('a node with TLS', () => {
       await silent[i]!.up;
     }
     await Promise.all(silent.slice(0, 7).map(({ closed }) => closed));
-    const b = await start('b', tls(good()));
+    const b = await nodes.named('b', { tls: tls(good()) });
     expect(await b.ping(a.name)).toBe('pong');
     // A connected peer does not count for this limit, and stays connected.
     const more = [dial(), dial(), dial(), dial()];
@@ -503,7 +517,7 @@ describe('the option `tls`', () => {
   it.each(cases)(
     '%#: causes an error with the name of the wrong option and the expected value',
     async (options, option, message) => {
-      const error = await start('a', options as TlsOptions).then(
+      const error = await nodes.named('a', { tls: options as TlsOptions }).then(
         () => undefined,
         (reason: OptionsError) => reason,
       );

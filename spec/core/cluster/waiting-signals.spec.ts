@@ -17,7 +17,7 @@ beforeEach(async () => {
 });
 
 /** With `etf`, a node takes what an Erlang node takes. */
-async function startPeer(payload: 'etf' | 'msgpack'): Promise<Pid> {
+async function sinkOnPeer(payload: 'etf' | 'msgpack'): Promise<Pid> {
   const b = await cluster.start(B, { discovery: {}, payload });
   return b.spawn(Sink, [], { name: 'sink' });
 }
@@ -26,7 +26,7 @@ const got = () => cluster.run(a.client(Sink, sink).got());
 it.each(['etf', 'msgpack'] as const)(
   'a waiting message keeps the value of its send (%s)',
   async (payload) => {
-    await startPeer(payload);
+    await sinkOnPeer(payload);
     const value = [1];
     a.send(sink, value);
     value.push(2);
@@ -40,7 +40,7 @@ it.each(['etf', 'msgpack'] as const)(
 );
 
 it('a value without a term throws at its sender if the last connection took only terms', async () => {
-  const pid = await startPeer('etf');
+  const pid = await sinkOnPeer('etf');
   await cluster.run(a.connect(B));
   a.disconnect(B);
   expect(a.nodes()).toEqual([]);
@@ -52,10 +52,10 @@ it('a value without a term throws at its sender if the last connection took only
 });
 
 it('a refused value makes the node find out that its peer now takes more than terms', async () => {
-  await startPeer('etf');
+  await sinkOnPeer('etf');
   await cluster.run(a.connect(B));
   await cluster.stop(B);
-  await startPeer('msgpack');
+  await sinkOnPeer('msgpack');
   await cluster.advance(1_000);
   expect(() => a.send(sink, new Date(1))).toThrow(EncodeError);
   await cluster.advance(1_000);
@@ -77,7 +77,7 @@ it.each([
 ] as const)(
   'before the first connection (%s), %s of a Date leaves its sender alive: %s',
   async (payload, _, lives, send) => {
-    await startPeer(payload);
+    await sinkOnPeer(payload);
     const sender = a.spawn(async (self) => {
       await send(self);
       await self.receive();

@@ -18,18 +18,13 @@ function names(count: number, apart = false): string[] {
   });
 }
 
-async function started(members: readonly string[], options: SimClusterOptions, node: SimNodeOptions = {}) {
-  const cluster = new SimCluster(options);
-  await startAll(cluster, members, node);
-  return cluster;
-}
-
 describe('nodes with gossip', () => {
   for (const count of variants([2, 3, 4, 5], 3))
     it(`connect within a second: ${count} nodes on one machine, and on ${count} machines`, async () => {
       for (const seed of SEEDS)
         for (const apart of [false, true]) {
-          await using cluster = await started(names(count, apart), { seed });
+          await using cluster = new SimCluster({ seed });
+          await startAll(cluster, names(count, apart));
           // All nodes connect to each other at the same time. This must not cause a timeout.
           await cluster.until(converged, { withinMs: 1_000 });
           await cluster.advance(300_000);
@@ -41,13 +36,15 @@ describe('nodes with gossip', () => {
   it('connect when a fifth of the datagrams is lost and a tenth arrives twice', async () => {
     for (const seed of SEEDS) {
       const hostile: SimClusterOptions = { seed, latencyMs: [1, 200], loss: 0.2, duplicate: 0.1 };
-      await using cluster = await started(names(5, true), hostile);
+      await using cluster = new SimCluster(hostile);
+      await startAll(cluster, names(5, true));
       await cluster.until(converged, { withinMs: 60_000 });
     }
   });
 
   it('do not connect to a node with another secret', async () => {
-    await using cluster = await started(names(3, true), { seed: 6 }, { discovery: gossip({ secret: 's' }) });
+    await using cluster = new SimCluster({ seed: 6 });
+    await startAll(cluster, names(3, true), { discovery: gossip({ secret: 's' }) });
     await cluster.until(converged, { withinMs: 10_000 });
     const other = await cluster.start('x@x.sim', { discovery: gossip({ secret: 'other' }) });
     await cluster.advance(120_000);
@@ -64,7 +61,8 @@ describe('nodes with gossip', () => {
       }),
     );
     for (const seed of SEEDS) {
-      await using cluster = await started(names(3, true), { seed }, before);
+      await using cluster = new SimCluster({ seed });
+      await startAll(cluster, names(3, true), before);
       await cluster.until(converged, { withinMs: 1_000 });
       // The cluster changes its secret: the nodes restart one after the other.
       for (const name of names(3, true)) {
@@ -91,7 +89,8 @@ describe('nodes with gossip', () => {
   it('do not connect to a node with another cookie, and this node tries less and less often', {
     tags: 'slow',
   }, async () => {
-    await using cluster = await started(names(2, true), { seed: 7 });
+    await using cluster = new SimCluster({ seed: 7 });
+    await startAll(cluster, names(2, true));
     const other = await cluster.start('x@x.sim', { cookie: 'other' });
     await cluster.advance(600_000);
     expect(other.nodes('connected')).toEqual([]);
@@ -108,7 +107,8 @@ describe('a partition', () => {
     for (const seed of SEEDS) {
       // By default, nodes also disconnect when another node asks for it. Here the only reason should be the silence of a peer.
       const node = { preventOverlappingPartitions: false };
-      await using cluster = await started(names(4, true), { seed }, node);
+      await using cluster = new SimCluster({ seed });
+      await startAll(cluster, names(4, true), node);
       await cluster.until(converged, { withinMs: 10_000 });
       const [a, b, c, d] = names(4, true) as [string, string, string, string];
       cluster.partition([a, b], [c, d]);
@@ -123,7 +123,8 @@ describe('a partition', () => {
   });
 
   it('shorter than netTickTime disconnects no nodes', async () => {
-    await using cluster = await started(names(3, true), { seed: 8 });
+    await using cluster = new SimCluster({ seed: 8 });
+    await startAll(cluster, names(3, true));
     await cluster.until(converged, { withinMs: 10_000 });
     const [a, ...others] = names(3, true) as [string, string, string];
     cluster.partition([a], others);
@@ -136,7 +137,8 @@ describe('a partition', () => {
 
   it('in one direction disconnects both sides, and they reconnect when it is over', async () => {
     for (const seed of SEEDS) {
-      await using cluster = await started(names(2, true), { seed });
+      await using cluster = new SimCluster({ seed });
+      await startAll(cluster, names(2, true));
       await cluster.until(converged, { withinMs: 10_000 });
       const [a, b] = names(2, true) as [string, string];
       cluster.partitionOneWay([a], [b]);
@@ -151,7 +153,8 @@ describe('a partition', () => {
 describe('a crashed node', () => {
   it('is noticed by all nodes within 1.25 times netTickTime, and no node reports it as connected again', async () => {
     for (const seed of SEEDS) {
-      await using cluster = await started(names(4, true), { seed });
+      await using cluster = new SimCluster({ seed });
+      await startAll(cluster, names(4, true));
       await cluster.until(converged, { withinMs: 10_000 });
       cluster.crash('b@b.sim');
       await cluster.until(converged, { withinMs: 75_100 });
@@ -163,7 +166,8 @@ describe('a crashed node', () => {
   });
 
   it('is noticed at once if its machine still runs', async () => {
-    await using cluster = await started(names(3, true), { seed: 9 });
+    await using cluster = new SimCluster({ seed: 9 });
+    await startAll(cluster, names(3, true));
     await cluster.until(converged, { withinMs: 10_000 });
     cluster.crash('b@b.sim', { silently: false });
     await cluster.until(converged, { withinMs: 50 });
@@ -175,7 +179,8 @@ describe('a crashed node', () => {
     for (const seed of SEEDS)
       for (const awayMs of [0, 5_000, 90_000])
         for (const apart of [false, true]) {
-          await using cluster = await started(names(3, apart), { seed });
+          await using cluster = new SimCluster({ seed });
+          await startAll(cluster, names(3, apart));
           await cluster.until(converged, { withinMs: 10_000 });
           const name = names(3, apart)[1]!;
           const before = cluster.node(name).creation;
@@ -193,7 +198,8 @@ describe('a crashed node', () => {
   });
 
   it('that ran the port mapper of its machine is replaced by another node, which runs the port mapper from then on', async () => {
-    await using cluster = await started(names(3), { seed: 10 });
+    await using cluster = new SimCluster({ seed: 10 });
+    await startAll(cluster, names(3));
     await cluster.until(converged, { withinMs: 10_000 });
     const owner = cluster.nodes().find((node) => node.inspect().epmd.role === 'owner')!;
     cluster.crash(owner.name);
@@ -213,7 +219,8 @@ describe('a crashed node', () => {
   it('connects again after a restart, even if all nodes have crashed at the same time', async () => {
     for (const seed of SEEDS)
       for (const apart of [false, true]) {
-        await using cluster = await started(names(4, apart), { seed });
+        await using cluster = new SimCluster({ seed });
+        await startAll(cluster, names(4, apart));
         await cluster.until(converged, { withinMs: 10_000 });
         for (const name of names(4, apart)) cluster.crash(name);
         await Promise.all(names(4, apart).map((name) => cluster.restart(name)));

@@ -25,6 +25,7 @@ import {
 import { ArbiterDatabase } from '../../durable/entity/placement/arbiter-database.ts';
 import { warningsTo } from '../../support/output.ts';
 import { isDeep } from '../../support/seeds.ts';
+import { startEach } from '../../support/simulated.ts';
 import { slowExcept } from '../../support/slow.ts';
 
 const [A, B, C] = ['a@a.sim', 'b@b.sim', 'c@c.sim'] as const;
@@ -39,13 +40,8 @@ function simulate(options: SimClusterOptions = {}) {
   onTestFinished(() => cluster.dispose());
   const warnings: unknown[] = [];
   const note = (...line: unknown[]) => void warnings.push(line);
-  const start = (name: string, more: SimNodeOptions = {}) =>
-    cluster.start(name, {
-      discovery,
-      log: warningsTo(note),
-      ...more,
-    });
-  return { cluster, warnings, start };
+  const common: SimNodeOptions = { discovery, log: warningsTo(note) };
+  return { cluster, warnings, common };
 }
 
 /** `lateMs` has, for each alarm that has rung, how late it was. */
@@ -73,12 +69,15 @@ describe('idle time', () => {
   slowExcept(it, 0).each(['memory', 'copies', 'an arbiter'])(
     'three hosts with %s wait for 30 days, and nothing happens but the alarms',
     async (kind) => {
-      const { cluster, warnings, start } = simulate();
+      const { cluster, warnings, common } = simulate();
       const { Reminder, lateMs, lives } = reminders(Number.POSITIVE_INFINITY);
       const db = Object.assign(new ArbiterDatabase(), { cluster });
       const shared = kind === 'copies' ? copies() : memory();
-      for (const name of [A, B, C])
-        await start(name, { entities: [Reminder], storage: kind === 'an arbiter' ? db.for(name) : shared });
+      await startEach(cluster, [A, B, C], (name) => ({
+        ...common,
+        entities: [Reminder],
+        storage: kind === 'an arbiter' ? db.for(name) : shared,
+      }));
       await cluster.advance(30_000);
       for (const days of [3, 11, 14, 29])
         await cluster.run(cluster.node(A).call(Reminder(`${days}`), 'set', days * DAY));
@@ -96,9 +95,9 @@ describe('idle time', () => {
   );
 
   it('alarms that only the storage knows ring on time after a restart', async () => {
-    const { cluster, warnings, start } = simulate();
+    const { cluster, warnings, common } = simulate();
     const { Reminder, lateMs } = reminders();
-    const node = await start(A, { entities: [Reminder], storage: memory() });
+    const node = await cluster.start(A, { ...common, entities: [Reminder], storage: memory() });
     const delays = [10 * MINUTE, HOUR + 1, HOUR + 40_000, 3 * DAY + 777, 45 * DAY];
     for (const ms of delays) await cluster.run(node.call(Reminder(`${ms}`), 'set', ms));
     await cluster.restart(A);
@@ -109,9 +108,9 @@ describe('idle time', () => {
   });
 
   it('a nightly alarm rings each night, and its key stops in between', async () => {
-    const { cluster, start } = simulate();
+    const { cluster, common } = simulate();
     const { Reminder, lateMs, lives } = reminders();
-    const node = await start(A, { entities: [Reminder], storage: memory() });
+    const node = await cluster.start(A, { ...common, entities: [Reminder], storage: memory() });
     await cluster.run(node.call(Reminder('job'), 'set', DAY, DAY));
     await cluster.advance(14 * DAY + HOUR);
     expect(lateMs).toEqual(Array(14).fill(0));
@@ -119,7 +118,7 @@ describe('idle time', () => {
   });
 
   it('a task sleeps for days, and a stuck task beside it costs nothing, also after a restart', async () => {
-    const { cluster, start } = simulate();
+    const { cluster, common } = simulate();
     const steps: [string, number][] = [];
     const Trial = entity('trial', { state: {}, idleTimeout: MINUTE }, (self, key) => {
       const trial = self.task('trial', async ({ step, sleep }) => {
@@ -131,7 +130,7 @@ describe('idle time', () => {
       });
       return { begin: () => trial.start(), status: () => trial.status };
     });
-    const node = await start(A, { entities: [Trial], storage: memory() });
+    const node = await cluster.start(A, { ...common, entities: [Trial], storage: memory() });
     for (const key of ['stuck', 'good']) await cluster.run(node.call(Trial(key), 'begin'));
     const startS = Math.floor(cluster.nowMs / 1_000);
     await cluster.advance(5 * DAY);
@@ -147,7 +146,7 @@ describe('idle time', () => {
 
   it('timers, timeouts, idle stops and clocks show the same times as without skips', async () => {
     const run = async (skipIdle: boolean) => {
-      const { cluster, start } = simulate({ skipIdle });
+      const { cluster, common } = simulate({ skipIdle });
       const seen: unknown[] = [];
       const note = (what: string) => void seen.push([what, Date.now(), performance.now(), cluster.nowMs]);
       const Room = entity('room', { idleTimeout: 200_500 }, (self) => {
@@ -161,7 +160,7 @@ describe('idle time', () => {
         },
         never: () => self.deferReply(),
       }));
-      const node = await start(A, { entities: [Room] });
+      const node = await cluster.start(A, { ...common, entities: [Room] });
       const waiter = node.client(node.spawn(Waiter, []), { timeout: 450_000 });
       await cluster.run(Promise.all([waiter.begin(), node.call(Room('1'), 'enter')]));
       const late = waiter.never().catch((error: Error) => note(error.name));
@@ -179,10 +178,10 @@ describe('idle time', () => {
     tags: 'slow',
   }, async () => {
     const run = async () => {
-      const { cluster, start } = simulate();
+      const { cluster, common } = simulate();
       const { Reminder, lateMs } = reminders();
-      const options = { entities: [Reminder], storage: memory(), discovery: hosts([A, B]) };
-      for (const name of [A, B]) await start(name, options);
+      const options = { ...common, entities: [Reminder], storage: memory(), discovery: hosts([A, B]) };
+      await startEach(cluster, [A, B], options);
       for (const key of 'abcdef') await cluster.run(cluster.node(A).call(Reminder(key), 'set', 3 * DAY));
       await cluster.advance(DAY);
       cluster.crash(A);
@@ -195,25 +194,25 @@ describe('idle time', () => {
   });
 
   it('a node that was dead for days is connected within seconds after its return', async () => {
-    const { cluster, start } = simulate();
-    await start(A, { discovery: hosts([B]) });
-    await start(B, { discovery: {} });
+    const { cluster, common } = simulate();
+    await cluster.start(A, { ...common, discovery: hosts([B]) });
+    await cluster.start(B, { ...common, discovery: {} });
     cluster.crash(B);
     await cluster.advance(DAY);
     expect(cluster.clock.fired).toBeLessThan(FEW_CALLBACKS);
-    const back = await start(B, { discovery: {} });
+    const back = await cluster.start(B, { ...common, discovery: {} });
     await cluster.until(() => back.nodes().includes(A), { withinMs: 6_000 });
   });
 
   it('a node that joins after days gets keys, and leases still end', async () => {
-    const { cluster, warnings, start } = simulate();
+    const { cluster, warnings, common } = simulate();
     const { Reminder, lives } = reminders(Number.POSITIVE_INFINITY);
     const Leader = singleton('leader', () => ({ ping: () => 'pong' }));
-    const options = { entities: [Reminder, Leader], storage: memory() };
-    const node = await start(A, options);
+    const options = { ...common, entities: [Reminder, Leader], storage: memory() };
+    const node = await cluster.start(A, options);
     for (const key of 'abcdef') await cluster.run(node.call(Reminder(key), 'set', 9 * DAY));
     await cluster.advance(3 * DAY);
-    await start(B, options);
+    await cluster.start(B, options);
     await cluster.advance(3 * DAY);
     expect(lives.filter((line) => line.includes('stops: moved')).length).toBeGreaterThan(0);
     expect(await cluster.run(node.call(Leader(), 'ping'))).toBe('pong');
@@ -270,8 +269,8 @@ describe('time that is not idle', () => {
     ['a connection that is dead', (cluster) => cluster.crash(B)],
     ['a network that loses packets', ignore, { loss: 0.01 }],
   ])('nothing is skipped during %s', async (_, fault, options) => {
-    const { cluster, start } = simulate(options);
-    for (const name of [A, B]) await start(name, { netTickTime: 300_000, discovery: hosts([A, B]) });
+    const { cluster, common } = simulate(options);
+    await startEach(cluster, [A, B], () => ({ ...common, netTickTime: 300_000, discovery: hosts([A, B]) }));
     await cluster.until(converged, { withinMs: MINUTE });
     fault(cluster);
     await cluster.advance(4 * MINUTE);
@@ -279,11 +278,15 @@ describe('time that is not idle', () => {
   });
 
   it('a strategy with a long interval finds a new DNS record', async () => {
-    const { cluster, start } = simulate();
+    const { cluster, common } = simulate();
     const polls = dns({ query: 'shop.sim', basename: 'shop', interval: 10 * MINUTE });
     const storage = memory();
-    for (const host of ['10.0.0.1', '10.0.0.2'])
-      await start(`shop@${host}`, { discovery: polls, entities: [reminders().Reminder], storage });
+    await startEach(cluster, ['shop@10.0.0.1', 'shop@10.0.0.2'], () => ({
+      ...common,
+      discovery: polls,
+      entities: [reminders().Reminder],
+      storage,
+    }));
     await cluster.advance(DAY);
     cluster.dns('shop.sim', { addresses: ['10.0.0.1', '10.0.0.2'] });
     await cluster.advance(11 * MINUTE);
@@ -291,21 +294,21 @@ describe('time that is not idle', () => {
   });
 
   it('nothing is skipped while discovery tries to connect to a running node', async () => {
-    const { cluster, start } = simulate();
-    for (const name of [A, B]) await start(name, { cookie: name, discovery: hosts([A, B]) });
+    const { cluster, common } = simulate();
+    await startEach(cluster, [A, B], (name) => ({ ...common, cookie: name, discovery: hosts([A, B]) }));
     await cluster.advance(4 * MINUTE);
     expect(cluster.clock.skippedMs).toBe(0);
   });
 
   it('a predicate that reads the time ends its wait at that time', async () => {
-    const { cluster, start } = simulate();
-    await start(A);
+    const { cluster, common } = simulate();
+    await cluster.start(A, common);
     await cluster.until(() => cluster.nowMs >= 3 * MINUTE, { withinMs: DAY });
     expect(cluster.nowMs).toBeLessThan(3 * MINUTE + 5_000);
   });
 
   it('entities that begin to wait for each other after a day get their deadlock error', async () => {
-    const { cluster, start } = simulate();
+    const { cluster, common } = simulate();
     const errors: [message: string, isSoon: boolean][] = [];
     const Peer: ReturnType<typeof entity> = entity('peer', (self, key) => ({
       async ask() {
@@ -320,14 +323,14 @@ describe('time that is not idle', () => {
       },
       get: ignore,
     })) as never;
-    const node = await start(A, { entities: [Peer] });
+    const node = await cluster.start(A, { ...common, entities: [Peer] });
     for (const key of 'ab') node.cast(Peer(key) as never, 'ask' as never);
     await cluster.advance(DAY + MINUTE);
     expect(errors).toEqual([[expect.stringMatching(/deadlock|wait for each other/), true]]);
   });
 
   it('an alarm whose storage is down at its time rings soon after the outage', async () => {
-    const { cluster, start } = simulate();
+    const { cluster, common } = simulate();
     const { Reminder, lateMs } = reminders();
     const states = memory();
     let isDown = false;
@@ -339,7 +342,7 @@ describe('time that is not idle', () => {
       dueShards: (until) => (isDown ? Promise.reject(new Error('down')) : states.dueShards!(until)),
       keys: (name) => states.keys(name),
     };
-    const node = await start(A, { entities: [Reminder], storage });
+    const node = await cluster.start(A, { ...common, entities: [Reminder], storage });
     await cluster.run(node.call(Reminder('1'), 'set', DAY));
     await cluster.advance(DAY - MINUTE);
     isDown = true;

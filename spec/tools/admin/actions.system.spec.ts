@@ -27,13 +27,12 @@ beforeEach(() => {
 });
 afterAll(() => browser?.close());
 
-const start = (storage: Storage = memory()): Promise<Node> =>
-  nodes.start({ admin: { write: true }, entities: shop.entities, storage });
+const host = (storage: Storage = memory()) => ({ admin: { write: true }, entities: shop.entities, storage });
 
-async function startOnPostgres(): Promise<Node> {
+async function newDatabase(): Promise<Storage> {
   const server = await PostgresServer.create();
   onTestFinished(() => server.close());
-  return await start(postgres(server.url));
+  return postgres(server.url);
 }
 
 async function visit(node: Node, view: string, port = Number(new URL(node.adminUrl!).port)) {
@@ -66,7 +65,7 @@ const all = (keys: readonly string[], outcome: string) =>
 
 describe('the question before a rerun', () => {
   it('covers no charge of a checkout that comes while it is open', needs('Chromium'), async () => {
-    const node = await start();
+    const node = await nodes.start(host());
     await shop.place(node, ['declined']);
     const { page, press, question } = await visit(node, '#failures?key=order/declined');
     await press('Rerun');
@@ -83,7 +82,7 @@ describe('the question before a rerun', () => {
     ['22 long names', keysOf(`reserve ${'x'.repeat(60)}`, 22), /x21", "charge"\./],
     ['300 names', keysOf('reserve ', 300), /"reserve 299", "charge" and 201 more/],
   ] as const)('names a charge behind %s', SLOW, async ([, reservations, names]) => {
-    const node = await start();
+    const node = await nodes.start(host());
     await shop.place(node, ['lost'], reservations);
     const { page, press, question } = await visit(node, '#failures?key=order/lost');
     await press('Rerun');
@@ -94,7 +93,7 @@ describe('the question before a rerun', () => {
   });
 
   it('names the steps of a later run that has paid', SLOW, async () => {
-    const node = await start();
+    const node = await nodes.start(host());
     await shop.place(node, ['declined']);
     shop.world.isFixed = true;
     await shop.place(node, ['declined']);
@@ -107,7 +106,7 @@ describe('the question before a rerun', () => {
   });
 
   it('starts no run, and only its description forces a rerun', async () => {
-    const node = await start();
+    const node = await nodes.start(host());
     await shop.place(node, ['lost']);
     const [{ run }] = (await ask<{ tasks: [{ run: string }] }>(node, 'failures')).tasks;
     const id = { entity: 'order', key: 'lost', task: 'fulfil', run };
@@ -123,7 +122,7 @@ describe('the question before a rerun', () => {
 
 describe('a bulk action', () => {
   it('keeps the key of a charge whose answer came too late, or skips and names it', SLOW, async () => {
-    const node = await start();
+    const node = await nodes.start(host());
     await shop.place(node, ['late', 'late-saga']);
     expect(shop.charges()).toBe(2);
     shop.world.isFixed = true;
@@ -137,7 +136,7 @@ describe('a bulk action', () => {
     ...needs('Chromium', 'PostgreSQL'),
     tags: 'slow',
   }, async () => {
-    const node = await startOnPostgres();
+    const node = await nodes.start(host(await newDatabase()));
     const [charged, declined] = [keysOf('lost', 28), keysOf('declined', 27)];
     await shop.place(node, [...charged, ...declined]);
     shop.world.isFixed = true;
@@ -152,7 +151,7 @@ describe('a bulk action', () => {
   });
 
   it('cancels 10 stuck runs, and names the 3 that fail to undo', SLOW, async () => {
-    const node = await start();
+    const node = await nodes.start(host());
     const [undone, down] = [[...keysOf('stuck', 6), `stuck${HOSTILE}`], keysOf('stuck-down', 2)];
     await shop.place(node, [...undone, ...down, 'stuck-refused']);
     const { page, confirm, report, outcomes, errors } = await visit(node, '#tasks');
@@ -172,7 +171,7 @@ describe('a bulk action', () => {
   });
 
   it('retries 60 stuck runs from the Overview, and follows them until they end', SLOW, async () => {
-    const node = await start();
+    const node = await nodes.start(host());
     const keys = keysOf('stuck', 60);
     await shop.place(node, keys);
     const { page, confirm, report, outcomes } = await visit(node, '');
@@ -193,7 +192,7 @@ describe('a bulk action', () => {
   });
 
   it('retries the ticked rows of a list of all entities', needs('Chromium'), async () => {
-    const node = await start();
+    const node = await nodes.start(host());
     await shop.place(node, keysOf('stuck', 3));
     shop.world.isFixed = true;
     const { page, confirm, outcomes } = await visit(node, '#tasks');
@@ -204,7 +203,7 @@ describe('a bulk action', () => {
   });
 
   it('acts once if its request comes twice, and is never reported as lost later', async () => {
-    const node = await start();
+    const node = await nodes.start(host());
     await shop.place(node, ['stuck']);
     const retry = (id: string) => change(node, 'retry-tasks', { id, entity: '' });
     const outcomes = (id: string) => httpRequest(apiUrl(node, 'outcomes', { id, limit: '1' }));
@@ -222,7 +221,7 @@ describe('a bulk action', () => {
     tags: 'slow',
     timeout: 900_000,
   }, async () => {
-    const node = await startOnPostgres();
+    const node = await nodes.start(host(await newDatabase()));
     const keys = keysOf('declined', 10_000);
     const start = (key: string) => node.client(shop.Order(key), { timeout: 120_000 }).place([]);
     for (let at = 0; at < keys.length; at += 250) await Promise.all(keys.slice(at, at + 250).map(start));
@@ -278,7 +277,7 @@ describe('a change whose answer is lost', () => {
   }
 
   it('may have been applied after a cut, and the page finds out', needs('Chromium'), async () => {
-    const node = await start();
+    const node = await nodes.start(host());
     await shop.place(node, keysOf('stuck', 50));
     const { page, press, outcomes } = await cancelAll(node, await startProxy(node, cut), 50);
     await press('Check the outcome');
@@ -287,7 +286,7 @@ describe('a change whose answer is lost', () => {
   });
 
   it('has changed nothing if a proxy has not passed it on', SLOW, async () => {
-    const node = await start();
+    const node = await nodes.start(host());
     await shop.place(node, ['stuck']);
     const refuse = (response: ServerResponse) => void response.writeHead(502).end('{"error":"Bad Gateway"}');
     const { press, report } = await cancelAll(node, await startProxy(node, refuse, false), 1);
@@ -297,7 +296,7 @@ describe('a change whose answer is lost', () => {
   });
 
   it('of one run may have been applied, and its panel shows that it was', SLOW, async () => {
-    const node = await start();
+    const node = await nodes.start(host());
     await shop.place(node, ['stuck']);
     const port = await startProxy(node, (response) => void response.writeHead(200).end('{"outco'));
     const { page, confirm } = await visit(node, '#tasks?key=order/stuck', port);
@@ -310,7 +309,7 @@ describe('a change whose answer is lost', () => {
     ...needs('Chromium', 'nginx'),
     tags: 'slow',
   }, async () => {
-    const node = await start();
+    const node = await nodes.start(host());
     await shop.place(node, keysOf('stuck', 50));
     const bank = Promise.withResolvers<void>();
     shop.world.bank = bank.promise;

@@ -1,6 +1,7 @@
 /** The counts that the page shows equal those of a model, under random jobs, pauses and crashes. */
 import { expect, it } from 'vitest';
 import { entity, hosts, limiter, memory, ReplyError } from '../../../src/index.ts';
+import type { SimNodeOptions } from '../../../src/testing/index.ts';
 import { ClusterWatch } from '../../../src/tools/admin/dashboard/cluster-watch.ts';
 import { EntityQuestions } from '../../../src/tools/admin/dashboard/entity-questions.ts';
 import type { Snapshot, TaskCounts } from '../../../src/tools/admin/dashboard/messages.ts';
@@ -108,14 +109,13 @@ async function countsEqualModel(seed: number): Promise<void> {
       return await inner.keys(...args);
     },
   };
-  const start = (name: string) =>
-    cluster.start(name, {
-      entities: [Quota, Peer, jobOn(name)],
-      storage,
-      discovery: hosts(NAMES),
-      log: 'silent',
-    });
-  for (const name of NAMES) await start(name);
+  const optionsOf = (name: string): SimNodeOptions => ({
+    entities: [Quota, Peer, jobOn(name)],
+    storage,
+    discovery: hosts(NAMES),
+    log: 'silent',
+  });
+  await startEach(cluster, NAMES, optionsOf);
   await cluster.advance(20_000);
   // `beamish dashboard` outlives the crash of any node. A node that serves the page itself must not crash.
   const server =
@@ -180,7 +180,7 @@ async function countsEqualModel(seed: number): Promise<void> {
     },
     async crashOrRestart() {
       const down = NAMES.find((name) => !cluster.isRunning(name));
-      if (down) return await start(down).then(() => cluster.advance(RECOVERY_MS));
+      if (down) return await cluster.start(down, optionsOf(down)).then(() => cluster.advance(RECOVERY_MS));
       // The survivors keep their slow counts, which lack the keys that they take over.
       isSlow = true;
       await cluster.advance(SHOWN_MS + SLOW_COUNT_MS);

@@ -48,12 +48,12 @@ async function problemsAfter(node: Node, ms: number): Promise<readonly Problem[]
   return JSON.parse(latest).problems;
 }
 
-const start = (name = 'a@a.sim', Entity = Order) => cluster.start(name, { entities: [Entity], storage });
+const host = (Entity = Order) => ({ entities: [Entity], storage });
 const refused = (node: Node, key: string) =>
   expect(cluster.run(node.call(Order(key), 'read'))).rejects.toThrow(/update/);
 
 it('a failing alarm is a problem with its key and error, until it succeeds', async () => {
-  const node = await start();
+  const node = await cluster.start('a@a.sim', host());
   await cluster.run(node.call(Order('7'), 'remind'));
   expect(await problemsAfter(node, 1_000)).toEqual([
     {
@@ -69,7 +69,7 @@ it('a failing alarm is a problem with its key and error, until it succeeds', asy
 });
 
 it('a key of a newer version is a problem until it starts, or its state is repaired', async () => {
-  const node = await start();
+  const node = await cluster.start('a@a.sim', host());
   for (const key of ['1', '2']) {
     await store(`order/${key}`, ofVersion(3));
     await refused(node, key);
@@ -89,14 +89,14 @@ it('a key of a newer version is a problem until it starts, or its state is repai
 });
 
 it('a host remembers ten newer keys, and none that a node with newer code has taken', async () => {
-  const node = await start();
+  const node = await cluster.start('a@a.sim', host());
   for (let key = 0; key < 30; key++) {
     await store(`order/${key}`, ofVersion(2));
     await refused(node, String(key));
   }
   const newerKeys = () => node.inspect().entities.hosted.order!.newerKeys!.map(({ key }) => key);
   expect(newerKeys()).toHaveLength(10);
-  await start('b@b.sim', orderOf(2));
+  await cluster.start('b@b.sim', host(orderOf(2)));
   await cluster.advance(15_000);
   expect(node.inspect().entities.hosted.order!.newerKeys).toBeUndefined();
 });

@@ -23,8 +23,11 @@ beforeEach(() => {
 });
 afterAll(() => browser?.close());
 
-const start = (storage: Storage = memory(), write = true): Promise<Node> =>
-  nodes.start({ admin: { write }, entities: [...store.entities, ...bank.entities], storage });
+const host = (storage: Storage = memory(), write = true) => ({
+  admin: { write },
+  entities: [...store.entities, ...bank.entities],
+  storage,
+});
 
 async function visit(node: Node, view = '') {
   browser ??= await launchBrowser();
@@ -52,11 +55,11 @@ it(
     const now = Date.now;
     const clock = vi.spyOn(Date, 'now').mockImplementation(() => now() - 86_400_000);
     onTestFinished(() => clock.mockRestore());
-    const yesterday = await start(storage);
+    const yesterday = await nodes.start(host(storage));
     await store.place(yesterday, { 1042: 'charge' });
     await yesterday.stop();
     clock.mockRestore();
-    const node = await start(storage);
+    const node = await nodes.start(host(storage));
     await store.place(node, { 1043: 'ship', 1044: 'charge', [HOSTILE]: 'charge' }, HOSTILE);
     store.world.isFixed = true;
 
@@ -94,7 +97,7 @@ it(
 );
 
 it('the page reruns selected runs or all that it has shown, and forces none', SLOW, async () => {
-  const node = await start();
+  const node = await nodes.start(host());
   await store.place(node, { a: 'charge', b: 'ship', c: 'charge', d: 'charge', e: 'ship' });
   store.world.isFixed = true;
   const { page, errors, press } = await visit(node, '#failures');
@@ -121,7 +124,7 @@ it('the page reruns selected runs or all that it has shown, and forces none', SL
 });
 
 it('the failures have pages, and a dashboard without write offers no change', SLOW, async () => {
-  const node = await start(memory(), false);
+  const node = await nodes.start(host(memory(), false));
   await store.place(node, { first: 'charge' });
   await Promise.all(Array.from({ length: 50 }, (_, key) => store.place(node, { [key]: 'charge' })));
   expect((await httpRequest(apiUrl(node, 'failures', { since: 'noon' }))).text).toContain('since');
@@ -141,7 +144,7 @@ it(
   'the page shows the queue of a limiter and the status of a child, pauses, and cancels many',
   SLOW,
   async () => {
-    const node = await start();
+    const node = await nodes.start(host());
     await bank.stick(node, 'here', ['ada']);
     await node.client(bank.Till('1')).close('w');
     for (const key of 'abcde') await node.client(store.Mail(key)).send('acme');
@@ -190,7 +193,7 @@ it('the page retries and drops failed sends from SQL, even to an entity that no 
 }, async () => {
   const server = await PostgresServer.create();
   onTestFinished(() => server.close());
-  const node = await start(postgres(server.url));
+  const node = await nodes.start(host(postgres(server.url)));
   await node.client(bank.Till('1')).count();
   for (const entity of ['account', 'acount'])
     await server.query(`SELECT beamish.send('${entity}', 'ada', 'add', '["note"]', '{"user": "secret"}')`);

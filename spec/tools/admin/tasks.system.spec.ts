@@ -12,7 +12,7 @@ import { launchBrowser, openPage, paleTexts } from '../../support/browser.ts';
 import { apiUrl, httpRequest } from '../../support/dashboard.ts';
 import { needs } from '../../support/needs.ts';
 import { bankOf } from '../compose-cases.ts';
-import { startTrips } from '../scope-cases.ts';
+import { nodeWithTrips } from '../scope-cases.ts';
 import { HOSTILE, SOON, shopOf } from '../task-cases.ts';
 import { change, changesIn, nodes, setUp } from './changes-nodes.ts';
 import { parseOpenMetrics } from './open-metrics.ts';
@@ -24,8 +24,11 @@ beforeEach(() => {
   cases = shopOf();
 });
 
-const start = (write: boolean, storage = memory()): Promise<Node> =>
-  nodes.start({ admin: { write }, entities: cases.entities, storage });
+const host = (write: boolean, storage = memory()) => ({
+  admin: { write },
+  entities: cases.entities,
+  storage,
+});
 const statusOf = (node: Node, key: string) => node.client(cases.Order(key)).status();
 const ID = { entity: 'order', key: 'a', task: 'fulfil' };
 
@@ -41,7 +44,7 @@ async function metricsOf(node: Node): Promise<(name: string) => Record<string, n
 }
 
 it('/metrics counts tasks by status, and the ends of runs and attempts', async () => {
-  const node = await start(false);
+  const node = await nodes.start(host(false));
   await cases.place(node, { a: 'stuck', b: 'waiting', c: 'backoff', d: 'running', e: 'done' });
   const metrics = await metricsOf(node);
   expect(metrics('tasks')).toEqual({ 'order running': 1, 'order waiting': 2, 'order stuck': 1 });
@@ -59,7 +62,7 @@ it.each([
   ['hangs', () => new Promise<never>(() => {})],
 ])('/metrics answers without the numbers of tasks while the storage %s', async (_, keys) => {
   const { open, save, remove, due } = memory();
-  const node = await start(false, { open, save, remove, due, keys });
+  const node = await nodes.start(host(false, { open, save, remove, due, keys }));
   await cases.place(node, { a: 'stuck' });
   const metrics = await metricsOf(node);
   expect(metrics('tasks')).toEqual({});
@@ -80,7 +83,7 @@ it('the dashboard changes tasks only with the option write, its token and its or
     'pause-limiter',
   ];
   const wish = { ...ID, force: true };
-  const [reader, writer] = [await start(false), await start(true)];
+  const [reader, writer] = [await nodes.start(host(false)), await nodes.start(host(true))];
   for (const node of [reader, writer]) await cases.place(node, { a: 'stuck' });
   cases.world.isBankUp = true;
   for (const action of actions) {
@@ -163,7 +166,7 @@ it('the dashboard learns that a retry has not repeated a call that has committed
 });
 
 it('a browser that uses serve() can neither retry nor cancel a task', async () => {
-  const node = await start(true);
+  const node = await nodes.start(host(true));
   await cases.place(node, { a: 'stuck' });
   cases.world.isBankUp = true;
   const server = createServer();
@@ -191,7 +194,7 @@ it(
   async () => {
     const browser = await launchBrowser();
     onTestFinished(() => browser.close());
-    const node = await start(true);
+    const node = await nodes.start(host(true));
     cases.world.error = HOSTILE;
     await cases.place(node, { [HOSTILE]: 'stuck' }, 150);
     await cases.place(
@@ -425,7 +428,7 @@ it('the page shows the scopes around a step, and their timeouts', {
 }, async () => {
   const browser = await launchBrowser();
   onTestFinished(() => browser.close());
-  const node = await startTrips(nodes, { admin: {} });
+  const node = await nodeWithTrips(nodes, { admin: {} });
   const { page, errors } = await openPage(browser, nodes, node.adminUrl!);
   await page.getByText('Tasks', { exact: true }).first().click();
   await page.getByRole('row', { name: /rest in trip > book .*scope timeout in 12 h/ }).waitFor();

@@ -3,7 +3,7 @@ import { postgres } from '../../../src/durable/storage/backends/postgres/index.t
 import { schemaScript } from '../../../src/durable/storage/backends/postgres/schema/schema.ts';
 import { entity, type Node, type NodeOptions } from '../../../src/index.ts';
 import type { Finding } from '../../../src/tools/doctor/index.ts';
-import { startOn } from '../../durable/storage/backends/postgres/server.ts';
+import { foundThrough } from '../../durable/storage/backends/postgres/server.ts';
 import { apiUrl, buildDashboard, eventsOf } from '../../support/dashboard.ts';
 import { naming } from '../../support/messages.ts';
 import { needs } from '../../support/needs.ts';
@@ -44,7 +44,12 @@ describe('beamish doctor with a database', needs('PostgreSQL'), () => {
 
   /** The node has no port mapper. */
   async function listedNode(name: string, options: NodeOptions = {}): Promise<Node> {
-    const node = await startOn(nodes, postgres(server.url), { name, epmd: { mode: 'off' }, ...options });
+    const node = await nodes.start({
+      ...(await foundThrough(postgres(server.url))),
+      name,
+      epmd: { mode: 'off' },
+      ...options,
+    });
     await expect.poll(listed).toContain(name);
     return node;
   }

@@ -19,7 +19,7 @@ let bank: ReturnType<typeof bankOf>;
 let storage: Storage;
 let host: Node;
 
-async function startHost(alive: string): Promise<Node> {
+async function connectedHost(alive: string): Promise<Node> {
   const node = await nodes.named(alive, { entities: bank.entities, storage });
   await node.connect(shop.name);
   return node;
@@ -28,7 +28,7 @@ async function startHost(alive: string): Promise<Node> {
 beforeEach(async () => {
   bank = bankOf();
   storage = memory();
-  host = await startHost('host');
+  host = await connectedHost('host');
 });
 
 const tasks = (action: string, ...args: string[]) => run(['tasks', action, shop.name, ...args]);
@@ -156,7 +156,7 @@ it('the stuck sends of removed keys are on one page each after a move, and --all
 }, async () => {
   const keys = [...'abcdefghijklmnopqrst'];
   for (const key of keys) await bank.stick(host, key, [key], { removes: key !== 'a', count: 1 });
-  const other = await startHost('other');
+  const other = await connectedHost('other');
   await other.connect(host.name);
   const known = () =>
     [host, other].map((node) => node.inspect().entities.hosted.till!.removedKeysWithStuckSends ?? 0);

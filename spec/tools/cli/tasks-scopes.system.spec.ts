@@ -1,7 +1,7 @@
 /** `beamish tasks` with scopes. */
 import { beforeEach, expect, it } from 'vitest';
 import type { TaskPage, Timeline } from '../../../src/durable/entity/operations/cluster-tasks.ts';
-import { startTrips } from '../scope-cases.ts';
+import { nodeWithTrips } from '../scope-cases.ts';
 import { SOON } from '../task-cases.ts';
 import { json, nodes, run, setUp, shop } from './run-command.ts';
 
@@ -24,7 +24,7 @@ const stepsOf = async (...args: string[]) =>
   (await tasks('show', ...args)).filter((line) => /^\d/.test(line));
 
 beforeEach(async () => {
-  const host = await startTrips(nodes);
+  const host = await nodeWithTrips(nodes);
   await host.connect(shop.name);
   const isMoving = async () =>
     (await list()).some(({ status, step }) => status === 'running' || step === 'offer');

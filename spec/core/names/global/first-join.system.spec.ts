@@ -1,6 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { actor, child, global, gossip, hosts, type Node, supervisor } from '../../../../src/index.ts';
 import { SimCluster, type SimNodeOptions } from '../../../../src/testing/index.ts';
+import { startEach } from '../../../support/simulated.ts';
 import { slowExcept } from '../../../support/slow.ts';
 
 const [A, B, C] = ['a@a.sim', 'b@b.sim', 'c@c.sim'] as const;
@@ -17,16 +18,14 @@ beforeEach(() => {
 });
 afterEach(() => cluster.dispose());
 
-const start = (name: string, options: SimNodeOptions = {}): Promise<Node> =>
-  cluster.start(name, {
-    discovery: gossip({ secret: 'sim' }),
-    log: { debug() {}, info() {}, error() {}, warn: (line: string) => warnings.push(`${name} ${line}`) },
-    ...options,
-  });
+const gossiping = (name: string): SimNodeOptions => ({
+  discovery: gossip({ secret: 'sim' }),
+  log: { debug() {}, info() {}, error() {}, warn: (line: string) => warnings.push(`${name} ${line}`) },
+});
 
 /** Starts a node that has the name `list` and the lock `migration`. */
 async function holder(name: string, options?: SimNodeOptions): Promise<Node> {
-  const node = await start(name, options);
+  const node = await cluster.start(name, { ...gossiping(name), ...options });
   await cluster.run(node.global.register('list', node.spawn(List)));
   await cluster.run(node.global.setLock('migration'));
   return node;
@@ -46,7 +45,7 @@ const WAITS = Object.entries({
 describe('a starting node', () => {
   it('gets neither a taken name nor a held lock', async () => {
     await holder(B);
-    const a = await start(A);
+    const a = await cluster.start(A, gossiping(A));
     const named = a.global.register('list', a.spawn(List), { ifTaken: 'false' });
     const locked = a.global.setLock('migration', { retries: 0 });
     expect(await cluster.run(Promise.all([named, locked]))).toEqual([false, false]);
@@ -54,13 +53,13 @@ describe('a starting node', () => {
 
   it('frees a name that it does not know yet', async () => {
     const b = await holder(B);
-    expect(await cluster.run((await start(A)).global.unregister('list'))).toBe(true);
+    expect(await cluster.run((await cluster.start(A, gossiping(A))).global.unregister('list'))).toBe(true);
     expect(b.global.registered()).toEqual([]);
   });
 
   it('delivers calls to a name in order, with the arguments as they were, but not those that have timed out', async () => {
     await holder(B);
-    const a = await start(A);
+    const a = await cluster.start(A, gossiping(A));
     const list = a.client(List, global('list'));
     const late = a
       .client(List, global('list'), { timeout: 1 })
@@ -77,12 +76,12 @@ describe('a starting node', () => {
   it('fails a call with noproc if the cluster does not have the name, beside a dead address too', async () => {
     await holder(B);
     cluster.partition([A], [B]);
-    const a = await start(A, { discovery: hosts([B]) });
+    const a = await cluster.start(A, { ...gossiping(A), discovery: hosts([B]) });
     await expect(cluster.run(a.call(global('other'), 'read'))).rejects.toThrow('noproc');
   });
 
   it('lets a call wait for a name that this node itself is about to register', async () => {
-    const a = await start(A);
+    const a = await cluster.start(A, gossiping(A));
     a.spawn(supervisor('top', () => [child(List, [], { name: global('list') })]));
     const other = a.call(global('other'), 'read').catch((error: unknown) => error);
     expect(await cluster.run(a.client(List, global('list')).add('item'))).toBe(1);
@@ -91,27 +90,29 @@ describe('a starting node', () => {
 
   it('passes a child spec to a supervisor whose name it does not know yet', async () => {
     const Top = supervisor('top', () => []);
-    const b = await start(B, { actors: [List] });
+    const b = await cluster.start(B, { ...gossiping(B), actors: [List] });
     await cluster.run(b.global.register('top', b.spawn(Top)));
-    const top = (await start(A)).client(Top, global('top'));
+    const top = (await cluster.start(A, gossiping(A))).client(Top, global('top'));
     expect(await cluster.run(top.startChild(child(List)))).toMatchObject({ node: B });
   });
 
   it('waits for nothing without discovery', async () => {
-    const a = await start(A, { discovery: {} });
+    const a = await cluster.start(A, { ...gossiping(A), discovery: {} });
     for (const change of Object.values(CHANGES)) await cluster.run(change(a, { timeout: 1 }));
     await expect(a.call(global('list'), 'read')).rejects.toThrow('noproc');
   });
 
   it('does not wait for the names of a node that has none', async () => {
-    await start(B, { registry: false });
-    expect(await cluster.run(CHANGES.register(await start(A), { timeout: 1_000 }))).toBe(true);
+    await cluster.start(B, { ...gossiping(B), registry: false });
+    expect(
+      await cluster.run(CHANGES.register(await cluster.start(A, gossiping(A)), { timeout: 1_000 })),
+    ).toBe(true);
   });
 
   it.each(WAITS)(
     'ends the wait of %s at its timeout, its signal, and the stop of the node',
     async (_, wait) => {
-      const a = await start(A);
+      const a = await cluster.start(A, gossiping(A));
       await expect(cluster.run(wait(a, { timeout: 100 }))).rejects.toThrow(
         /100 ms: this node is still starting/,
       );
@@ -127,9 +128,11 @@ describe('a starting node', () => {
 
   it.each(WAITS)('names the frozen member that delays its %s', async (_, wait) => {
     await holder(B);
-    await cluster.run(CHANGES.trans(await start(C), {}));
+    await cluster.run(CHANGES.trans(await cluster.start(C, gossiping(C)), {}));
     cluster.pause(C);
-    await expect(cluster.run(wait(await start(A), { timeout: 10_000 }))).rejects.toThrow(C);
+    await expect(
+      cluster.run(wait(await cluster.start(A, gossiping(A)), { timeout: 10_000 })),
+    ).rejects.toThrow(C);
   });
 });
 
@@ -141,7 +144,7 @@ slowExcept(describe, 0).each([
   async function meet(): Promise<Node> {
     await cluster.startEpmd('b.sim');
     await holder(B, { discovery: { passive: { strategy: gossip(options), connect: () => false } } });
-    const a = await start(A, { discovery: gossip(options) });
+    const a = await cluster.start(A, { ...gossiping(A), discovery: gossip(options) });
     await cluster.until(() => a.nodes().includes(B), { withinMs: 5_000 });
     return a;
   }
@@ -184,7 +187,7 @@ describe('a starting node that loses a connection which the holder has opened', 
   /** A finds nobody by itself. Returns before the names are exchanged. */
   async function meet(): Promise<Node> {
     const b = await holder(B, { discovery: {} });
-    const a = await start(A);
+    const a = await cluster.start(A, gossiping(A));
     await cluster.run(b.connect(A));
     await cluster.until(() => a.nodes().includes(B), { withinMs: 5_000 });
     return a;
@@ -236,7 +239,7 @@ describe('a starting node that loses a holder without heartbeats, and cannot fin
   /** A node that does not listen is treated as an Erlang node. */
   async function lose() {
     const b = await holder(B, { discovery: {}, listen: false, hidden: false });
-    const a = await start(A);
+    const a = await cluster.start(A, gossiping(A));
     await cluster.run(b.connect(A));
     await cluster.until(() => a.nodes().includes(B), { withinMs: 5_000 });
     cluster.reset(A, B);
@@ -265,9 +268,9 @@ it.each([
   for (const seed of [7, 12, 21]) {
     await cluster.dispose();
     cluster = new SimCluster({ seed, latencyMs: [1, 15] });
-    for (const name of [A, B]) await start(name, { discovery: gossip() });
+    await startEach(cluster, [A, B], (name) => ({ ...gossiping(name), discovery: gossip() }));
     await cluster.advance(5_000);
-    const c = await start(C, { discovery: gossip() });
+    const c = await cluster.start(C, { ...gossiping(C), discovery: gossip() });
     await cluster.advance(afterMs);
     await end(A);
     await cluster.run(c.global.setLock('migration', { timeout: 30_000 }));
@@ -275,7 +278,7 @@ it.each([
 });
 
 it.each(['trans', 'setLock'])('a starting node finds a draining node that has a lock of %s', async (kind) => {
-  const b = await start(B);
+  const b = await cluster.start(B, gossiping(B));
   let finish!: () => void;
   const work = new Promise<void>((resolve) => {
     finish = resolve;
@@ -288,7 +291,7 @@ it.each(['trans', 'setLock'])('a starting node finds a draining node that has a 
   await cluster.advance(5_000);
   const stopped = b.stop({ drain: 60_000 });
   await cluster.advance(500);
-  const a = await start(A);
+  const a = await cluster.start(A, gossiping(A));
   expect(await cluster.run(a.global.setLock('migration', { retries: 0 }))).toBe(false);
   finish();
   await cluster.run(Promise.all([done, stopped, a.global.setLock('migration')]));
@@ -297,7 +300,7 @@ it.each(['trans', 'setLock'])('a starting node finds a draining node that has a 
 it.each(Object.entries(CHANGES))(
   'a late %s names only the frozen node, and works after its return',
   async (_, change) => {
-    const [a, , c] = [await start(A), await start(B), await start(C)];
+    const [a, , c] = await startEach(cluster, [A, B, C], gossiping);
     await cluster.advance(3_000);
     cluster.pause(B);
     // This node keeps the lock on names while it waits for the frozen node.

@@ -1,13 +1,13 @@
 import { expect, it } from 'vitest';
 import { hosts } from '../../../../src/index.ts';
 import { SimCluster } from '../../../../src/testing/index.ts';
+import { startEach } from '../../../support/simulated.ts';
 
 it.each(['register', 'reRegister'])(
   '%s keeps its function resolve if it succeeds after its caller has given up, unlike one that never began',
   async (method) => {
     await using cluster = new SimCluster({ seed: 1, latencyMs: 10 });
-    const start = (name: string) => cluster.start(name, { discovery: hosts([]) });
-    const [a, b, c] = [await start('a'), await start('b'), await start('c')];
+    const [a, b, c] = await startEach(cluster, ['a', 'b', 'c'], () => ({ discovery: hosts([]) }));
     const [ours, theirs] = [a, c].map((node) => node.spawn((self) => self.receive()));
     await cluster.run(a.connect(b.name));
     await cluster.run(c.global.register('x', theirs));

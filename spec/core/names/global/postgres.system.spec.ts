@@ -26,18 +26,19 @@ describe('locks with PostgreSQL', needs('PostgreSQL', 'PgBouncer'), () => {
     lines.length = 0;
   });
 
-  const start = (options: NodeOptions = {}, port = running.server.port) =>
-    nodes.start({
-      storage: postgres(urlAt(port), { schema, timeout: 60_000, connectTimeout: 60_000 }),
-      ...options,
-    });
+  const onDatabase = (port = running.server.port): NodeOptions => ({
+    storage: postgres(urlAt(port), { schema, timeout: 60_000, connectTimeout: 60_000 }),
+  });
   const rows = () => running.server.query(`SELECT FROM ${schema}.beamish_locks`);
 
   it.each([
     ['with', { entities: [Order] }],
     ['without', {}],
   ])('two nodes %s entities never hold one lock, though they cannot reach each other', async (_, options) => {
-    const [a, b] = [await start(options), await start(options)];
+    const [a, b] = [
+      await nodes.start({ ...onDatabase(), ...options }),
+      await nodes.start({ ...onDatabase(), ...options }),
+    ];
     const events: string[] = [];
     let second: Promise<unknown> | undefined;
     await a.global.trans('migration', async () => {
@@ -52,7 +53,7 @@ describe('locks with PostgreSQL', needs('PostgreSQL', 'PgBouncer'), () => {
   });
 
   it('a lock of setLock() has its row until delLock(), or until its node stops', async () => {
-    const [a, b] = [await start(), await start()];
+    const [a, b] = [await nodes.start(onDatabase()), await nodes.start(onDatabase())];
     expect(await a.global.setLock('migration')).toBe(true);
     expect(await b.global.setLock('migration', { retries: 0 })).toBe(false);
     await a.global.delLock('migration');
@@ -62,7 +63,7 @@ describe('locks with PostgreSQL', needs('PostgreSQL', 'PgBouncer'), () => {
   });
 
   it('a nested lock of the same requester is granted, and its end leaves the outer lock', async () => {
-    const [a, b] = [await start(), await start()];
+    const [a, b] = [await nodes.start(onDatabase()), await nodes.start(onDatabase())];
     const lock = tuple(
       'r',
       a.spawn((self) => self.receive()),
@@ -79,7 +80,7 @@ describe('locks with PostgreSQL', needs('PostgreSQL', 'PgBouncer'), () => {
     'a thousand held locks open one connection to the %s',
     async (to) => {
       const relay = await Relay.start(running[to].port);
-      const node = await start({}, relay.port);
+      const node = await nodes.start(onDatabase(relay.port));
       nodes.atEnd(() => relay.close());
       const ending = new AbortController();
       const ended = once(ending.signal, 'abort');
@@ -101,7 +102,7 @@ describe('locks with PostgreSQL', needs('PostgreSQL', 'PgBouncer'), () => {
 
   it('nobody gets a lock without the database, and the timeout names it', async () => {
     const port = await freePort();
-    const node = await start({ log }, port);
+    const node = await nodes.start({ ...onDatabase(port), log });
     let hasEntered = false;
     const taking = node.global.trans('migration', () => (hasEntered = true), { timeout: 2_000 });
     await expect(taking).rejects.toMatchObject({
@@ -114,7 +115,10 @@ describe('locks with PostgreSQL', needs('PostgreSQL', 'PgBouncer'), () => {
 
   it('a holder that loses the database is told before a rival enters', async () => {
     const relay = await Relay.start(running.server.port);
-    const [a, b] = [await start({ netTickTime: 3_000, log }, relay.port), await start()];
+    const [a, b] = [
+      await nodes.start({ ...onDatabase(relay.port), netTickTime: 3_000, log }),
+      await nodes.start(onDatabase()),
+    ];
     let wasTold: boolean | undefined;
     const holding = a.global.trans('migration', async (signal) => {
       await relay.close();

@@ -22,7 +22,7 @@ import { startEach } from '../../../support/simulated.ts';
 
 const nodes = useNodes();
 
-const start = (alive: string) => nodes.named(alive, { hidden: false });
+const visible = { hidden: false };
 const idle = (node: Node): Pid => node.spawn(async (self: Self) => void (await self.receive()));
 const end = (node: Node, pid: Pid) => node.exit(pid, 'kill');
 
@@ -45,7 +45,7 @@ const sorted = (pids: readonly Pid[]) => pids.map(String).sort();
 
 describe('groups on one node', () => {
   it('contain a process as often as it joined, until it leaves or ends', async () => {
-    const node = await start('a');
+    const node = await nodes.start(visible);
     const { groups } = node;
     const [one, two] = [idle(node), idle(node)];
     expect(groups.members('room')).toEqual([]);
@@ -69,7 +69,7 @@ describe('groups on one node', () => {
   });
 
   it('can have any term as a name, and equal terms name the same group', async () => {
-    const node = await start('a');
+    const node = await nodes.start(visible);
     const { groups } = node;
     const pid = idle(node);
     await groups.join(tuple(atom('room'), 7, { a: 1, b: [2] }), pid);
@@ -95,7 +95,7 @@ describe('groups on one node', () => {
   });
 
   it('accept only processes of this node', async () => {
-    const [a, b] = [await start('a'), await start('b')];
+    const [a, b] = await nodes.pair(visible);
     await expect(a.groups.join('room', [idle(a), idle(b)])).rejects.toThrow(OptionsError);
     await expect(a.groups.join('room', 'name' as never)).rejects.toThrow(
       /pids: expected processes of a-.*, got .*name/,
@@ -112,7 +112,7 @@ describe('groups on one node', () => {
   });
 
   it('call listeners when processes join and leave', async () => {
-    const node = await start('a');
+    const node = await nodes.start(visible);
     const { groups } = node;
     const pid = idle(node);
     const changes: unknown[] = [];
@@ -149,7 +149,7 @@ describe('groups on one node', () => {
   });
 
   it('report changes in their order if a listener changes the group', async () => {
-    const node = await start('a');
+    const node = await nodes.start(visible);
     const { groups } = node;
     const changes: string[] = [];
     groups.on('join', (group, pids) => groups.leave(group, pids));
@@ -159,7 +159,7 @@ describe('groups on one node', () => {
   });
 
   it('report the join of an ended process before its leave, if a listener reads the members', async () => {
-    const node = await start('a');
+    const node = await nodes.start(visible);
     const { groups } = node;
     const pid = idle(node);
     end(node, pid);
@@ -171,7 +171,7 @@ describe('groups on one node', () => {
   });
 
   it('report only later changes to a monitor that a listener starts', async () => {
-    const node = await start('a');
+    const node = await nodes.start(visible);
     const { groups } = node;
     const pid = idle(node);
     const seen: unknown[] = [];
@@ -182,7 +182,7 @@ describe('groups on one node', () => {
   });
 
   it('are separate in each scope', async () => {
-    const node = await start('a');
+    const node = await nodes.start(visible);
     const pid = idle(node);
     const chat = node.groups.scope('chat');
     expect(node.groups.scope('chat')).toBe(chat);
@@ -198,7 +198,7 @@ describe('groups on one node', () => {
   });
 
   it('reject a join if another process has taken the name of the scope', async () => {
-    const node = await start('a');
+    const node = await nodes.start(visible);
     const scope = node.groups.scope('mine');
     const joined = scope.join('room', idle(node));
     node.register('mine', idle(node));
@@ -206,7 +206,7 @@ describe('groups on one node', () => {
   });
 
   it('keep their members when the scope process restarts', async () => {
-    const node = await start('a');
+    const node = await nodes.start(visible);
     const { groups } = node;
     const [one, two] = [idle(node), idle(node)];
     await groups.join('room', [one, two, two]);
@@ -229,7 +229,7 @@ describe('groups on one node', () => {
   });
 
   it('cannot be changed after the node has stopped, and do not exist with registry: false', async () => {
-    const node = await start('a');
+    const node = await nodes.start(visible);
     const pid = idle(node);
     const { groups } = node;
     await node.stop();
@@ -244,7 +244,7 @@ describe('groups on one node', () => {
 
 describe('groups on several nodes', () => {
   it('have the same members on all connected nodes when processes join, leave or end, and when nodes disconnect', async () => {
-    const [a, b] = [await start('a'), await start('b')];
+    const [a, b] = await nodes.pair(visible);
     const [early, late] = [idle(a), idle(a)];
     await a.groups.join('room', early);
     await b.connect(a.name);
@@ -277,7 +277,7 @@ describe('groups on several nodes', () => {
   });
 
   it('are also shared if a scope starts after the nodes have connected, or restarts', async () => {
-    const [a, b] = [await start('a'), await start('b')];
+    const [a, b] = await nodes.pair(visible);
     await a.connect(b.name);
     const [one, two] = [idle(a), idle(b)];
     await a.groups.scope('chat').join('room', one);
@@ -312,7 +312,7 @@ describe('groups on several nodes', () => {
   });
 
   it('are not shared with hidden nodes', async () => {
-    const a = await start('a');
+    const a = await nodes.start(visible);
     const hidden = await nodes.named('h', { hidden: true });
     await a.groups.join('room', idle(a));
     await hidden.groups.join('room', idle(hidden));
@@ -324,7 +324,7 @@ describe('groups on several nodes', () => {
   });
 
   it('list a new member on each other node before that node gets any message that was sent after the join', async () => {
-    const [a, b] = [await start('a'), await start('b')];
+    const [a, b] = await nodes.pair(visible);
     const answers = collector(a, 'answers');
     b.spawn(
       async (self: Self) => {
@@ -363,7 +363,7 @@ describe('groups on several nodes', () => {
   });
 
   it('list a new member on each other node before that node gets any later message, even if the receiver is busy', async () => {
-    const [a, b] = [await start('a'), await start('b')];
+    const [a, b] = await nodes.pair(visible);
     await a.connect(b.name);
     const answers = collector(b, 'answers');
     const looker = b.spawn(async (self: Self) => {
@@ -377,7 +377,7 @@ describe('groups on several nodes', () => {
   });
 
   it('stay the same after malformed messages, which are counted', async () => {
-    const [a, b] = [await start('a'), await start('b')];
+    const [a, b] = await nodes.pair(visible);
     await a.connect(b.name);
     await a.groups.join('room', idle(a));
     await hasMembers(b.groups, 'room', 1);
@@ -411,7 +411,7 @@ describe('groups on several nodes', () => {
   });
 
   it('report a join to a newly discovered scope before any later message arrives', async () => {
-    const [a, b] = [await start('a'), await start('b')];
+    const [a, b] = await nodes.pair(visible);
     await a.connect(b.name);
     const peer = collector(b, 'peer');
     const scope = a.groups.scope('late');
@@ -443,7 +443,7 @@ describe('groups on several nodes', () => {
   });
 
   it('ignore events about unknown monitors and disconnected nodes', { tags: 'slow' }, async () => {
-    const a = await start('a');
+    const a = await nodes.start(visible);
     const pid = idle(a);
     await a.groups.join('room', pid);
     const scope = a.whereis('pg')!;

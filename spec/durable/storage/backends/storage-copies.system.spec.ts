@@ -40,7 +40,7 @@ afterEach(() => cluster.dispose());
 const [A, B, C, D] = ['a@a.sim', 'b@b.sim', 'c@c.sim', 'd@d.sim'] as const;
 const KEYS = Array.from({ length: 30 }, (_, i) => `k${i}`);
 
-const start = async (...names: string[]) => (await startAll(cluster, names, { entities: [Account] }))[0]!;
+const host = { entities: [Account] };
 const addToAll = (node: Node, amount: number): Promise<number[]> =>
   cluster.run(Promise.all(KEYS.map((key) => node.call(Account(key), 'add', amount))));
 const all = (balance: number): number[] => KEYS.map(() => balance);
@@ -48,7 +48,8 @@ const all = (balance: number): number[] => KEYS.map(() => balance);
 describe('a state with two copies', () => {
   it('is available after any of the nodes was killed, also the node that assigns the keys', async () => {
     for (const [round, killed] of [B, C, A].entries()) {
-      await start(...[A, B, C].filter((name) => !cluster.isRunning(name)));
+      const down = [A, B, C].filter((name) => !cluster.isRunning(name));
+      await startAll(cluster, down, host);
       const caller = cluster.node(killed === A ? B : A);
       await cluster.advance(5_000);
       expect(await addToAll(caller, 1)).toEqual(all(2 * round + 1));
@@ -59,7 +60,8 @@ describe('a state with two copies', () => {
   });
 
   it('is available after a machine has lost its power', async () => {
-    const a = await start(A, B, C);
+    await startAll(cluster, [A, B, C], host);
+    const a = cluster.node(A);
     await cluster.advance(3_000);
     await addToAll(a, 1);
     cluster.crash(C);
@@ -68,7 +70,8 @@ describe('a state with two copies', () => {
   });
 
   it('survives the loss of several nodes, one after the other, because each lost copy is replaced', async () => {
-    const a = await start(A, B, C, D);
+    await startAll(cluster, [A, B, C, D], host);
+    const a = cluster.node(A);
     await cluster.advance(3_000);
     await addToAll(a, 1);
     for (const killed of [D, C, B]) {
@@ -80,11 +83,11 @@ describe('a state with two copies', () => {
   });
 
   it('gets its second copy when another node joins', async () => {
-    const a = await start(A);
+    const a = await cluster.start(A, host);
     await addToAll(a, 1);
     // The processes of all keys end during this time. So none of them moves and saves its state again.
     await cluster.advance(5_000);
-    const b = await start(B);
+    const b = await cluster.start(B, host);
     await cluster.advance(5_000);
     cluster.crash(A, { silently: false });
     await cluster.advance(100);
@@ -92,8 +95,8 @@ describe('a state with two copies', () => {
   });
 
   it('has moved to other nodes when its node has stopped with drain', async () => {
-    await start(A, B);
-    const c = await start(C);
+    await startAll(cluster, [A, B], host);
+    const c = await cluster.start(C, host);
     await cluster.advance(3_000);
     await addToAll(c, 1);
     await cluster.advance(5_000);
@@ -127,7 +130,8 @@ describe('a state with two copies', () => {
   });
 
   it('that was removed stays removed after the loss of a node, and a state with an alarm survives', async () => {
-    const a = await start(A, B, C);
+    await startAll(cluster, [A, B, C], host);
+    const a = cluster.node(A);
     await cluster.advance(3_000);
     await addToAll(a, 1);
     await cluster.run(a.call(Account('k0'), 'remove'));
@@ -190,7 +194,7 @@ describe('a state with two copies', () => {
   slowExcept(it, 0).each([A, B])(
     'is not saved by a process that was paused on %s while other nodes took over its key',
     async (name) => {
-      await start(A, B, C);
+      await startAll(cluster, [A, B, C], host);
       const caller = await cluster.start(D);
       const answers: (() => void)[] = [];
       const Friend = actor('friend', () => ({
@@ -228,7 +232,8 @@ describe('a state with two copies', () => {
       cluster = new SimCluster({ seed, latencyMs: [1, 20] });
       const random = randomFrom(seed);
       const names = [A, B, C, D];
-      const a = await start(...names);
+      await startAll(cluster, names, host);
+      const a = cluster.node(A);
       await cluster.advance(2_000);
       const acknowledged = new Map<string, number>();
       let calls = 0;

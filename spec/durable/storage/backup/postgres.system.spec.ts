@@ -54,10 +54,10 @@ describe('with PostgreSQL', needs('PostgreSQL'), () => {
   }, async () => {
     const [original, copy] = [await shellFor('original'), await shellFor('copied')];
     const nodes = await openNodes();
-    const start = (url: string) => nodes.start({ entities: [Cart], storage: postgres(url) });
-    await (await start(original.url)).client(Cart('ada')).add();
+    const host = (url: string) => ({ entities: [Cart], storage: postgres(url) });
+    await (await nodes.start(host(original.url))).client(Cart('ada')).add();
     await original.run(`${BACKUP} && pg_restore --dbname='${copy.url}' beamish.dump`);
-    const node = await start(copy.url);
+    const node = await nodes.start(host(copy.url));
     const add = (key: string, timeout: number) => node.client(Cart(key), { timeout }).add();
     await expect
       .poll(() => add('ben', 500).catch(String), { timeout: 20_000 })

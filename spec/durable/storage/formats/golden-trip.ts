@@ -244,13 +244,13 @@ const clientsOf =
     return node.client((name === 'trip' ? Trip : Order)(key), SOON);
   };
 
-/** Starts a node whose wall clock is a year behind. */
-export function startBehind(nodes: Nodes, options: NodeOptions): Promise<Node> {
+/** Returns the options of a node whose wall clock is a year behind. */
+function yearBehind(nodes: Nodes): NodeOptions {
   const { env } = nodes.options();
   const clock = new Proxy(env!.clock!, {
     get: (real: Any, name) => (name === 'wallMs' ? () => real.wallMs() - YEAR_MS : real[name]?.bind?.(real)),
   });
-  return nodes.start({ env: { ...env, clock }, log: 'silent', ...options });
+  return { env: { ...env, clock }, log: 'silent' };
 }
 
 /** Made the golden files. */
@@ -258,11 +258,12 @@ export async function fillTrips(nodes: Nodes, storageOf: () => Storage): Promise
   let answer!: () => void;
   const trips = tripsOf({ gate: new Promise((resolve) => (answer = resolve)) });
   const { Trip, Order, Bank, Log, Quota } = trips;
-  const plain = await startBehind(nodes, { entities: [Trip, Bank, Log], storage: storageOf() });
-  const named = await startBehind(nodes, {
-    entities: [Order, Quota],
+  const plain = await nodes.start({
+    ...yearBehind(nodes),
+    entities: [Trip, Bank, Log],
     storage: storageOf(),
   });
+  const named = await nodes.start({ ...yearBehind(nodes), entities: [Order, Quota], storage: storageOf() });
   await named.connect(plain.name);
   await Promise.all([plain.joined(SOON), named.joined(SOON)]);
   const at = clientsOf(named, trips);

@@ -19,9 +19,9 @@ describe('with a server', needs('PostgreSQL'), () => {
     const [schema, service] = [newSchema(), new Service()];
     const { Account, Letter, entities } = bankOf(service);
     await query(schemaScript(schema));
-    const start = () =>
-      nodes.start({ entities, storage: postgres(running.server.url, { schema }), log: 'silent' });
-    let node = await start();
+    const host = () =>
+      ({ entities, storage: postgres(running.server.url, { schema }), log: 'silent' }) as const;
+    let node = await nodes.start(host());
     const account = (key: string) => node.client(Account(key), { retry: true });
     const balances = () => Promise.all(ACCOUNTS.map((key) => account(key).balance()));
 
@@ -54,7 +54,7 @@ describe('with a server', needs('PostgreSQL'), () => {
       if (isRestored)
         await query(`BEGIN; SET LOCAL session_replication_role = replica;
           ${tables.map((name) => `DELETE FROM ${schema}.${name}; INSERT INTO ${schema}.${name} OVERRIDING SYSTEM VALUE TABLE ${schema}_backup.${name};`).join('')} COMMIT`);
-      node = await start();
+      node = await nodes.start(host());
       await account('ben').cancel();
       await eventually(async () => expect(await node.tasks(Account)).toEqual([]));
       await eventually(async () => expect(await query(`SELECT FROM ${schema}.entity_sends`)).toEqual([]));

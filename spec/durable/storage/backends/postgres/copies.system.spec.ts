@@ -12,7 +12,7 @@ import { needs } from '../../../../support/needs.ts';
 import { history, useNodes } from '../../../../support/nodes.ts';
 import { PostgresServer } from '../../../../support/postgres.ts';
 import { releasedSchema } from './released-schema.ts';
-import { startOn } from './server.ts';
+import { foundThrough } from './server.ts';
 
 const PATIENT = { timeout: 60_000 };
 const KEYS = Array.from({ length: 20 }, (_, at) => `${at}`);
@@ -150,7 +150,8 @@ describe('copies of a database', needs('PostgreSQL'), () => {
       const Counter = entity('counter', { state: { count: 0 } }, (self) => ({
         add: () => ++self.state.count,
       }));
-      const node = await startOn(nodes, postgres(url, PATIENT), {
+      const node = await nodes.start({
+        ...(await foundThrough(postgres(url, PATIENT))),
         name: nodes.name('shop'),
         // With one port mapper, a node's name is enough to connect to it.
         epmd: { port: nodes.epmdPort },

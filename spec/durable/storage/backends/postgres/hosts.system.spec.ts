@@ -11,7 +11,7 @@ import { ArbiterTable } from '../../../../../src/testing/explore/arbiter-table.t
 import { needs } from '../../../../support/needs.ts';
 import { useNodes } from '../../../../support/nodes.ts';
 import { PostgresServer, startPgBouncer } from '../../../../support/postgres.ts';
-import { startOn } from './server.ts';
+import { foundThrough } from './server.ts';
 
 const Counter = entity('counter', { state: { count: 0 } }, (self) => ({
   add: () => ++self.state.count,
@@ -40,14 +40,16 @@ describe('with a server', needs('PostgreSQL'), () => {
   });
 
   const sessionOf = (node: string) => abilitiesOf(postgres(server.url, { schema })).arbiter!(hostOf(node));
-  const start = (options: NodeOptions = {}, url = server.url) =>
-    startOn(nodes, postgres(url, { schema }), { entities: [Counter], ...options });
+  const host = async (url = server.url): Promise<NodeOptions> => ({
+    ...(await foundThrough(postgres(url, { schema }))),
+    entities: [Counter],
+  });
   const all = (node: Node, method: 'add' | 'get' | 'pid') =>
     Promise.all(KEYS.map((key) => node.client(Counter(key), { timeout: 60_000 })[method]()));
   const owners = () => server.query(`SELECT host, count(*) FROM ${schema}.shards GROUP BY 1 ORDER BY 1`);
 
   it('a host whose tables were all emptied says what it lacks, and goes on when that is back', async () => {
-    const counter = (await start()).client(Counter('a'), { timeout: 60_000 });
+    const counter = (await nodes.start(await host())).client(Counter('a'), { timeout: 60_000 });
     await counter.add();
     await server.query(`CREATE TABLE kept_${schema} AS TABLE ${schema}.beamish_version;
       TRUNCATE ${schema}.beamish_version, ${schema}.hosts, ${schema}.shards, ${schema}.states`);
@@ -138,7 +140,12 @@ describe('with a server', needs('PostgreSQL'), () => {
     async () => {
       const bouncer = await startPgBouncer(server);
       onTestFinished(() => bouncer.close());
-      const [a, b, caller] = await Promise.all([start(), start({}, bouncer.url), start({ entities: [] })]);
+      const [direct, pooled, client] = await Promise.all([host(), host(bouncer.url), host()]);
+      const [a, b, caller] = await Promise.all([
+        nodes.start(direct),
+        nodes.start(pooled),
+        nodes.start({ ...client, entities: [] }),
+      ]);
       expect(await all(caller, 'add')).toEqual(KEYS.map(() => 1));
       await eventually(async () =>
         expect(await owners()).toMatchObject([{ count: '512' }, { count: '512' }]),
@@ -151,7 +158,7 @@ describe('with a server', needs('PostgreSQL'), () => {
   );
 
   it('a node is not ready while the database is down, and keeps its processes through a crash of it', async () => {
-    const node = await start({ discovery: {} });
+    const node = await nodes.start({ ...(await host()), discovery: {} });
     await all(node, 'add');
     const pids = await all(node, 'pid');
     await server.stop('immediate');

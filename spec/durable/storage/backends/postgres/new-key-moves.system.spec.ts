@@ -32,15 +32,18 @@ describe('a planned move of new keys', needs('PostgreSQL', 'PgBouncer'), () => {
       self.onSave(() => count);
       return { add: () => wait().then(() => ++count), get: () => count };
     });
-    const start = async (isHost: boolean) => {
+    const optionsOf = async (isHost: boolean) => {
       const storage = postgres(running.server.url, { schema, lease: 10_000 });
-      return await nodes.start({
+      return {
         ...(isHost && { entities: [WithState, WithOnSave], storage }),
         discovery: storage.discovery(),
         epmd: { port: await freePort() },
-      });
+      };
     };
-    const [first, caller] = [await start(true), await start(false)];
+    const [first, caller] = [
+      await nodes.start(await optionsOf(true)),
+      await nodes.start(await optionsOf(false)),
+    ];
     const keys = KEYS.flatMap((key) => [
       caller.client(WithState(key), PATIENT),
       caller.client(WithOnSave(key), PATIENT),
@@ -48,7 +51,7 @@ describe('a planned move of new keys', needs('PostgreSQL', 'PgBouncer'), () => {
     const added = Promise.all(keys.map((key) => key.add().catch(String)));
     await expect.poll(() => waiting, PATIENT).toBe(keys.length);
 
-    const second = await start(true);
+    const second = await nodes.start(await optionsOf(true));
     await expect.poll(() => second.nodes(), PATIENT).toContain(first.name);
     const stopped = first.stop({ drain: 60_000 });
     // No shard waits for a handler, which may be calling another key of that shard.

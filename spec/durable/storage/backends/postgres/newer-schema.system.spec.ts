@@ -38,7 +38,7 @@ describe('a migration by a newer release', needs('PostgreSQL', 'PgBouncer'), () 
       ({ state }) => state,
     );
 
-  async function startCounter(release: typeof current, storage: current.Storage) {
+  async function counterOn(release: typeof current, storage: current.Storage) {
     const Counter = release.entity('counter', { state: { count: 0 } }, (self) => ({
       add: () => ++self.state.count,
     }));
@@ -122,7 +122,7 @@ describe('a migration by a newer release', needs('PostgreSQL', 'PgBouncer'), () 
 
   it('makes a host fail its calls, lose its lease and stop being ready', async () => {
     const schema = newSchema();
-    const { node, add } = await startCounter(current, storageAt(running.server.url, { schema }));
+    const { node, add } = await counterOn(current, storageAt(running.server.url, { schema }));
     await add();
     await query(migration(schema));
     const renewals = () => query(`SELECT number FROM ${schema}.hosts`);
@@ -142,14 +142,14 @@ describe('a migration by a newer release', needs('PostgreSQL', 'PgBouncer'), () 
       onTestFinished(() => built.remove());
       const old: typeof current & { postgres: typeof postgres } = await built.load();
       const schema = newSchema();
-      const start = () => startCounter(old, old.postgres(running.server.url, { schema, ...PATIENT }));
-      const first = await start();
+      const oldStorage = () => old.postgres(running.server.url, { schema, ...PATIENT });
+      const first = await counterOn(old, oldStorage());
       await first.add();
       await storageAt(running.server.url, { schema }).open('room/1');
       expect(await query(`SELECT version FROM ${schema}.beamish_version`)).toEqual([{ version: VERSION }]);
       expect([await first.add(), await first.add('b')]).toEqual([2, 1]);
       await first.node.stop();
-      expect(await (await start()).add()).toBe(3);
+      expect(await (await counterOn(old, oldStorage())).add()).toBe(3);
     },
   );
 });

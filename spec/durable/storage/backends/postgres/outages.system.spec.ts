@@ -14,7 +14,7 @@ import { runtimeOf } from '../../../../../src/node.ts';
 import { needs } from '../../../../support/needs.ts';
 import { useNodes } from '../../../../support/nodes.ts';
 import { slowExcept } from '../../../../support/slow.ts';
-import { containing, DETAILS, fill, newSchema, startOn, storageAt, useServer } from './server.ts';
+import { containing, DETAILS, fill, foundThrough, newSchema, storageAt, useServer } from './server.ts';
 
 const Counter = entity('counter', { state: { count: 0 } }, (self) => ({ add: () => ++self.state.count }));
 const KEYS = Array.from({ length: 20 }, (_, at) => `key ${at}`);
@@ -63,8 +63,10 @@ describe('with a server', needs('PostgreSQL', 'PgBouncer'), () => {
     schema = newSchema();
   });
 
-  const start = (from: string | pg.Pool, options: NodeOptions = {}, more: PostgresOptions = {}) =>
-    startOn(nodes, postgres(from, { schema, ...more }), { entities: [Counter], ...options });
+  const host = async (from: string | pg.Pool): Promise<NodeOptions> => ({
+    ...(await foundThrough(postgres(from, { schema }))),
+    entities: [Counter],
+  });
   const addAll = (node: Node) =>
     Promise.all(KEYS.map((key) => node.client(Counter(key), { timeout: 120_000, retry: true }).add()));
   const notReady = (node: Node) => runtimeOf(node).notReady.join();
@@ -249,11 +251,11 @@ describe('with a server', needs('PostgreSQL', 'PgBouncer'), () => {
   });
 
   it('a stranger gets no row, with or without entities, and its log says why', { tags: 'slow' }, async () => {
-    const production = await start(running.server.url);
+    const production = await nodes.start(await host(running.server.url));
     await addAll(production);
     await query(`SELECT FROM ${schema}.hosts`);
-    const laptop = await start(running.server.url, { cookie: 'laptop' });
-    await start(running.server.url, { cookie: 'laptop', entities: [] });
+    const laptop = await nodes.start({ ...(await host(running.server.url)), cookie: 'laptop' });
+    await nodes.start({ ...(await host(running.server.url)), cookie: 'laptop', entities: [] });
     await nodes.logged(/gets no keys.*another cookie/, 'DATABASE_OF_OTHER_CLUSTER');
     await nodes.logged(/not listed.*another cookie/, 'DATABASE_OF_OTHER_CLUSTER');
     expect(await query(`SELECT node FROM ${schema}.hosts`)).toEqual([{ node: production.name }]);
@@ -274,8 +276,8 @@ describe('with a server', needs('PostgreSQL', 'PgBouncer'), () => {
   it('a node that cannot log in any more is not ready, and its keys go to the other node', {
     tags: 'slow',
   }, async () => {
-    const healthy = await start(running.server.url);
-    const stale = await start(await newRole());
+    const healthy = await nodes.start(await host(running.server.url));
+    const stale = await nodes.start(await host(await newRole()));
     const owners = () => query(`SELECT count(*)::int FROM ${schema}.shards GROUP BY host`);
     await addAll(healthy);
     await expect.poll(owners).toEqual([{ count: 512 }, { count: 512 }]);
@@ -289,7 +291,7 @@ describe('with a server', needs('PostgreSQL', 'PgBouncer'), () => {
   it('a node saves while the queries of the app fill its pool', async () => {
     const pool = new pg.Pool({ connectionString: running.server.url, max: 1 });
     onTestFinished(() => pool.end());
-    const node = await start(pool);
+    const node = await nodes.start(await host(pool));
     await addAll(node);
     const held = await pool.connect();
     expect(await addAll(node)).toEqual(KEYS.map(() => 2));
@@ -299,7 +301,7 @@ describe('with a server', needs('PostgreSQL', 'PgBouncer'), () => {
   it('a node is not ready while its new connections are read-only, and its metrics count the errors', {
     tags: 'slow',
   }, async () => {
-    const node = await start(await newRole(), { admin: { port: 0 } });
+    const node = await nodes.start({ ...(await host(await newRole())), admin: { port: 0 } });
     await addAll(node);
     await query(`ALTER ROLE ${schema} SET default_transaction_read_only = on`);
     await endPoolOfRole();

@@ -63,7 +63,7 @@ describe('with a server', { ...needs('PostgreSQL'), tags: 'slow' }, () => {
   const eventually = (check: () => unknown) => vi.waitFor(check, { timeout: 45_000, interval: 25 });
   const hasRows = (...expected: object[]) =>
     eventually(async () => expect(await rows()).toMatchObject(expected));
-  const start = () => nodes.start({ entities: [Job], storage: postgres(running.server.url, { schema }) });
+  const host = () => ({ entities: [Job], storage: postgres(running.server.url, { schema }) });
   const tools = (node: Node) => ClusterTasks.at(new Inspector(node, 45_000), node.name);
 
   it('only the send that ends its OS process is stuck after five crashes, until a retry', {
@@ -90,7 +90,7 @@ describe('with a server', { ...needs('PostgreSQL'), tags: 'slow' }, () => {
     expect(codes).toEqual([7, 7, 7, 7, 7, 0]);
 
     // A deploy does not resume it.
-    const node = await start();
+    const node = await nodes.start(host());
     await send('later', 'run');
     await hasRows({ key: 'bad', stuck: true }, { key: 'bad', stuck: false });
     expect(begun).toEqual(['later']);
@@ -113,7 +113,7 @@ describe('with a server', { ...needs('PostgreSQL'), tags: 'slow' }, () => {
   it('a retry does not repeat a send that had committed before the crashes', async () => {
     await send('a', 'run');
     const [{ id }] = (await query(`SELECT id FROM ${schema}.entity_sends`)) as [{ id: string }];
-    const node = await start();
+    const node = await nodes.start(host());
     await hasRows();
     await query(
       `INSERT INTO ${schema}.entity_sends (entity, key, method, id, since, marks)
@@ -132,7 +132,7 @@ describe('with a server', { ...needs('PostgreSQL'), tags: 'slow' }, () => {
     await send('fails', 'fail', 1);
     await send('refuses', 'refuse');
     await send('waits', 'run', 4);
-    const node = await start();
+    const node = await nodes.start(host());
     await nodes.logged(/job\/waits.*runs alone/);
     await hasRows({ marks: 1 }, { marks: 2, failed: true }, { marks: null, stuck: true }, { marks: 4 });
     await node.stop({ drain: 0 });
@@ -141,7 +141,7 @@ describe('with a server', { ...needs('PostgreSQL'), tags: 'slow' }, () => {
 
   it('no other send begins beside a last trial, and a graceful stop does not make that one stuck', async () => {
     await send('last', 'hang', 4);
-    const node = await start();
+    const node = await nodes.start(host());
     await eventually(() => expect(begun).toEqual(['last']));
     await send('other', 'run');
     await hasRows({ marks: 5 }, { marks: 1 });

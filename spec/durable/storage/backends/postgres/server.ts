@@ -6,8 +6,7 @@ import {
   postgres,
 } from '../../../../../src/durable/storage/backends/postgres/index.ts';
 import type { AppendingStorage } from '../../../../../src/durable/storage/contract/appending.ts';
-import type { Node, NodeOptions } from '../../../../../src/index.ts';
-import type { Nodes } from '../../../../support/nodes.ts';
+import type { NodeOptions } from '../../../../../src/index.ts';
 import { freePort } from '../../../../support/ports.ts';
 import {
   type PgBouncer,
@@ -42,14 +41,9 @@ export function storageAt(database: string | PostgresPool, options: PostgresOpti
   return storage;
 }
 
-/** Starts a node that finds others only through `db`, because its own port mapper knows no other node. */
-export async function startOn(
-  nodes: Nodes,
-  db: ReturnType<typeof postgres>,
-  options: NodeOptions,
-): Promise<Node> {
-  const epmd = { port: await freePort() };
-  return await nodes.start({ storage: db, discovery: db.discovery(), epmd, ...options });
+/** Returns the options of a node that finds others only through `db`, because it has its own port mapper. */
+export async function foundThrough(db: ReturnType<typeof postgres>): Promise<NodeOptions> {
+  return { storage: db, discovery: db.discovery(), epmd: { port: await freePort() } };
 }
 
 /** Saves a state for each key, and returns a function that saves another one with the same token. */

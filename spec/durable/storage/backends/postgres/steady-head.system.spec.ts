@@ -77,7 +77,7 @@ describe('a large head in postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
   );
 
   type Release = typeof current & { postgres: typeof postgres };
-  async function startChat(release: Omit<Release, 'postgres'>, storage: current.Storage, keep: number) {
+  async function chatOn(release: Omit<Release, 'postgres'>, storage: current.Storage, keep: number) {
     const Chat = release.entity('chat', { state: { history: '' } }, (self) => {
       const tokens = self.feed<number>('tokens', { keep });
       return {
@@ -101,7 +101,7 @@ describe('a large head in postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
     onTestFinished(() => built.remove());
     const old: Release = await built.load();
     const schema = newSchema();
-    const { node, chat } = await startChat(
+    const { node, chat } = await chatOn(
       old,
       old.postgres(running.server.url, { schema, timeout: 60_000 }),
       5,
@@ -117,7 +117,7 @@ describe('a large head in postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
     await current.states(storage).copy(copy);
     for (const one of [storage, copy]) {
       expect((await current.states(one).show('chat/a'))!.feeds).toEqual([{ name: 'tokens', events: 5 }]);
-      expect(await (await startChat(current, one, 100)).chat.read()).toEqual(feed);
+      expect(await (await chatOn(current, one, 100)).chat.read()).toEqual(feed);
     }
   });
 
