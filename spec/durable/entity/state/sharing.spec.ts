@@ -25,6 +25,11 @@ it.each<[string, (state: Any, cart: object) => unknown, (state: Any) => Any]>([
     (state) => state.pair.elements[0].cart,
   ],
   [
+    'the place of an equal object in a tuple',
+    (state, cart) => (state.pair.elements[1].cart = cart),
+    (state) => state.pair.elements[1].cart,
+  ],
+  [
     'an error that the state has already',
     (state, cart) => (state.error.cart = cart),
     (state) => state.error.cart,
@@ -38,7 +43,13 @@ it.each<[string, (state: Any, cart: object) => unknown, (state: Any) => Any]>([
 ])('two keys that store one constant in %s stay apart', async (_, store, find) => {
   const EMPTY = { items: [] };
   const lab = await accountLab(undefined, {
-    state: { list: [{}], map: new Map(), set: new Set(), pair: tuple({}), error: new Error() },
+    state: {
+      list: [{}],
+      map: new Map(),
+      set: new Set(),
+      pair: tuple({}, { cart: { items: [] } }),
+      error: new Error(),
+    },
   });
   for (const key of ['ada', 'bob']) await lab.run((self) => void store(self.state, EMPTY), key);
   await lab.run((self) => find(self.state).items.push('tea'));

@@ -6,15 +6,16 @@ import { isPlain } from '../../../core/checks.ts';
 import { EncodeError, isError } from '../../../core/errors.ts';
 import { isOfSubclass } from '../../../core/term/copy.ts';
 import { canChange, stepTo } from '../../storage/formats/storable.ts';
-import { capture, isEqual, type Shadow } from './shadow.ts';
+import { capture, isSameTerm, type Shadow } from './shadow.ts';
 
 const NO_SHADOWS: readonly Shadow[] = [];
 
 const isConstant = ({ kind, object }: Shadow): boolean =>
   kind === 'other' && !canChange(object) && !isOfSubclass(object);
 
-/** No shadow records the objects inside of a tuple or an error. So one that has changed counts as new. */
-const hasNewParts = (now: Shadow, then: Shadow): boolean => now.kind === 'other' && !isEqual(now, then);
+/** The objects inside of a tuple or an error have no shadows. So a term that has changed counts as new. */
+const hasNewParts = (now: Shadow, then: Shadow): boolean =>
+  now.kind === 'other' && !isSameTerm(now.values, then.values);
 
 /** Returns the place of an object, for an error. */
 type PathOf = (shadow: Shadow) => string;

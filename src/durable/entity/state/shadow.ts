@@ -27,6 +27,7 @@ import {
   MAX_DEPTH,
   NO_KEYS,
   nameIn,
+  objectsInTerm,
 } from '../../storage/formats/storable.ts';
 
 export interface Shadow {
@@ -38,7 +39,7 @@ export interface Shadow {
   readonly keys: readonly string[];
   /**
    * The fields, elements or members, or keys and values in turns. For a date its time, for bytes a copy, and
-   * for any other term its encoding.
+   * for any other term its encoding, and then the array of the objects in it.
    */
   readonly values: readonly unknown[];
   /** The shadows of the values that are objects, at the same positions. Undefined if there are none. */
@@ -127,8 +128,15 @@ function holdsSameOther(object: object, kind: Kind, values: readonly unknown[]):
     for (const member of object as Set<unknown>) if (!Object.is(member, values[at++])) return false;
   } else if (kind === 'date') return Object.is((object as Date).getTime(), values[0]);
   else if (kind === 'bytes') return (values[0] as Buffer).equals(bytesIn(object as Bytes));
-  else return !canChange(object) || encodingOf(object)?.equals(values[0] as Buffer) === true;
+  else return !canChange(object) || isSameTerm([encodingOf(object), objectsInTerm(object)], values);
   return at === values.length;
+}
+
+/** Compares the `values` of two shadows of the kind `other`. */
+export function isSameTerm(one: readonly unknown[], other: readonly unknown[]): boolean {
+  const [encoding, objects] = one as [Buffer | undefined, object[]];
+  const [otherEncoding, others] = other as [Buffer, object[]];
+  return encoding?.equals(otherEncoding) === true && objects.every((object, at) => object === others[at]);
 }
 
 /** Returns the names of a record's fields. Records of one shape share that array, which saves a third. */
@@ -188,6 +196,7 @@ class Capture {
     this.#willRecord(kind === 'record' || isLeaf(kind) ? keys : object);
     const values = checkedValuesOf(object, kind);
     if (isLeaf(kind)) {
+      if (kind === 'other') values.push(objectsInTerm(object));
       const bytes = (values[0] as Buffer).length ?? 9;
       const weight = 2 * (OBJECT_WEIGHT + bytes);
       return { object, kind, prototype, keys, values, inner: undefined, bytes, weight };

@@ -55,6 +55,22 @@ function valuesOf(object: object, kind: Kind): unknown[] {
   }
 }
 
+/** Returns the objects in a tuple, an error or the like. Its encoding does not tell them from equal ones. */
+export function objectsInTerm(term: object): object[] {
+  const found = new Set([term]);
+  // The loop also reaches what it adds.
+  for (const object of found) {
+    const kind = kindOf(object);
+    if (isLeaf(kind) && !canChange(object)) continue;
+    const values =
+      kind === 'other'
+        ? Object.values(Object.getOwnPropertyDescriptors(object)).map(({ value }) => value)
+        : valuesOf(object, kind);
+    for (const value of values) if (isObject(value)) found.add(value);
+  }
+  return [...found];
+}
+
 export const isLeaf = (kind: Kind): boolean => kind === 'date' || kind === 'bytes' || kind === 'other';
 
 /**
