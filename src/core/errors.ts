@@ -284,7 +284,8 @@ export class NotSpawnableError extends BeamishError {
  * ```
  *
  * Compare `code`, because a subclass reaches only a caller on the same node. The body of a task and a
- * repeated call get neither the subclass nor its other fields.
+ * repeated call get neither the subclass nor its other fields. A caller on the same node gets the very
+ * instance of the subclass, so make a new one for each throw.
  *
  * In an entity with `state`, the error undoes the method's changes, also in the objects of the state that
  * `data` refers to. To send what they held before the undo, use `structuredClone()`.

@@ -172,21 +172,25 @@ it('an entity that throws one error again gives each caller its data of that mom
   expect(errors.map((error) => error.data)).toEqual([{ left: 1 }, { left: 2 }]);
 });
 
-it('middleware that removes a field from the data of an error hides it from a call and its repeat', async () => {
-  const Vault = entity('vault', { state: { box: { size: 1, secret: 'pin' } } }, (self) => ({
-    open() {
-      throw new ReplyError('locked', { data: self.state.box });
-    },
-  }));
-  const aroundCall = async (_call, next) => {
-    try {
-      return await next();
-    } catch (error: any) {
-      delete error.data.secret;
-      throw error;
-    }
-  };
-  const node = await cluster.start('c@c.sim', { entities: [Vault], storage: memory(), aroundCall });
-  const vault = node.client(Vault('a'), { idempotencyKey: 'once' });
-  for (const _call of [1, 2]) expect((await errorOf(vault.open())).data).toEqual({ size: 1 });
-});
+it.each([undefined, 'once'])(
+  'with the idempotency key %s, middleware changes an error once for each call',
+  async (idempotencyKey) => {
+    const Vault = entity('vault', { state: { box: { size: 1, secret: 'pin' } } }, (self) => ({
+      open() {
+        throw new ReplyError('locked', { data: self.state.box });
+      },
+    }));
+    const aroundCall = async (_call, next) => {
+      try {
+        return await next();
+      } catch (error: any) {
+        delete error.data.secret;
+        error.data.size *= 10;
+        throw error;
+      }
+    };
+    const node = await cluster.start('c@c.sim', { entities: [Vault], storage: memory(), aroundCall });
+    const vault = node.client(Vault('a'), { idempotencyKey });
+    for (const _call of [1, 2, 3]) expect((await errorOf(vault.open())).data).toEqual({ size: 10 });
+  },
+);

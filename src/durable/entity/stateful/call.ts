@@ -33,8 +33,10 @@ import {
   isAbort,
   isStream,
   PendingCall,
+  partsOfReply,
   QUEUES_BEHIND_ANCESTOR,
   RESUMES,
+  replyFrom,
   undoneReason,
   unsendableReason,
 } from '../../../core/process/index.ts';
@@ -137,11 +139,14 @@ export class Call implements MethodCall {
     const thrown = (error: unknown): never => {
       // Middleware may have answered without waiting for the method.
       if (handlers.running === call) handlers.undo();
-      if (keyed === undefined) throw error;
-      // After the undo, because the error's `data` may be a part of the state.
-      const kept = error instanceof ReplyError ? withCopiedData(error) : error;
-      keyed.outcome = { error: kept };
-      throw kept;
+      if (!(error instanceof ReplyError)) {
+        if (keyed !== undefined) keyed.outcome = { error };
+        throw error;
+      }
+      // The error's `data` may be a part of the state, so it is copied after the undo. Middleware may change
+      // the error, so the receipt gets one of its own.
+      if (keyed !== undefined) keyed.outcome = { error: withCopiedData(replyFrom(partsOfReply(error))) };
+      throw withCopiedData(error);
     };
     return function (this: unknown, ...args) {
       const apply = (): unknown => Reflect.apply(method, this, args);

@@ -289,7 +289,7 @@ export class StateActor extends ActorBehaviour implements CallOwner {
     }
     if (outcome === 'begun') return value === HAS_RUN ? new StartedRun(id) : this.#refuse(IDEMPOTENCY_BEGUN);
     if (outcome === 'answer') return copyOf(value);
-    throw replyFrom(value as ReplyParts);
+    throw replyFrom(copyOf(value as ReplyParts));
   }
 
   // ---- Streams ----

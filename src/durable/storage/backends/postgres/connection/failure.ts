@@ -17,7 +17,7 @@ const UNREACHABLE = 'Check that the server runs and that this machine can reach 
 const POOL_IS_FULL =
   'Look for slow statements and for clients that are not released, or raise poolSize, or max of your Pool';
 
-/** What to do, by an error's code, or by its message, because `pg` gives no codes. The first match counts. */
+/** What to do, by an error's code. The errors of `pg` itself have only a message. The first match counts. */
 const ADVICE: readonly (readonly [RegExp, string])[] = [
   [
     /^28000 .*(no encryption|SSL off)/,
