@@ -143,8 +143,9 @@ export class Node {
    * or Elixir node, the function in `mfa(...)`. The arguments of the actor are an array:
    * `node.spawnOn('shop@10.0.0.5', Counter, [10])`. The promise does not wait for the actor's setup. Calls
    * wait in the mailbox until the setup is done. If the setup fails, the first call rejects with its reason.
-   * A call by a global name can get `noproc` instead, and the other node's log then has the error. The actor
-   * gets a copy of the arguments as they are at this call, also on this node.
+   * A call by a global name, or after thousands of further failed setups on that node, can get `noproc`
+   * instead, and the other node's log then has the error. The actor gets a copy of the arguments as they are
+   * at this call, also on this node.
    *
    * @throws NotSpawnableError if the other node refuses
    * @throws NameTakenError if another process has the `name`
@@ -189,6 +190,7 @@ export class Node {
   /**
    * Calls a method of an actor, `await node.call(pid, 'add', 2)`, and waits for the reply for up to 5
    * seconds. To set another timeout, use `client()`. If the method yields, read its items with `for await`.
+   * If the actor has no such method, the call fails with an `ExitError`, and the actor keeps running.
    *
    * If the package `@opentelemetry/api` is installed and a span is active here, the method runs in a child
    * span, also on another Beamish node. No option is needed. The span has the attributes `rpc.system.name`,
@@ -366,6 +368,10 @@ export class Node {
    * threads or operating system processes. Resolves when the workers are ready. They keep your program from
    * exiting until they end with `pool.stop()`, or with the node.
    *
+   * A *task* of a pool is one call. Unlike an entity's task, it does not survive a crash. If a worker is
+   * killed, calls `process.exit()` or runs out of memory, only its running tasks fail, and the pool starts a
+   * new worker.
+   *
    * In a worker, `self.global` can only change names and wait for them, and `self.groups` can only join and
    * leave. For anything else, such as `members()` or locks, call an actor of the node.
    *
@@ -382,8 +388,9 @@ export class Node {
    *
    * if (isMainThread) {
    *   const node = await startNode();
-   *   const pool = await node.pool<typeof Adder>(import.meta.url, { size: 2 });
-   *   console.log(await pool.client().add(1, 2)); // 3
+   *   const alone = node.client(Adder, node.spawn(Adder)); // runs in the node's own thread
+   *   const pool = await node.pool<typeof Adder>(import.meta.url, { size: 2 }); // runs on two cores
+   *   console.log(await alone.add(1, 2), await pool.client().add(1, 2)); // 3 3
    *   await node.stop();
    * }
    * ```
@@ -431,7 +438,8 @@ export class Node {
    * module `global`.
    *
    * After a broken connection, an Erlang node may still share names with this node, which has given it up.
-   * This node then reconnects once to exchange names, and the open calls between the two fail.
+   * This node then reconnects once to exchange names, and the open calls between the two fail. Give the nodes
+   * a discovery strategy, and repeat those calls.
    */
   get global(): GlobalRegistry {
     return this.#runtime.processes.registry.global;
@@ -453,8 +461,13 @@ export class Node {
    * Connects to a node. An existing connection is kept. Two hosts of one folder are connected from their
    * start, and this call makes them share its keys evenly.
    *
-   * This node abandons one in 256 handshakes with a C node, and connects again. So a C node must call
-   * `ei_accept` again after a failure.
+   * Two nodes keep one connection, which encodes their messages, and carries ticks while it is idle. If both
+   * connect at the same time, they keep the socket that the node with the greater name has opened. The
+   * messages that have waited are sent before `nodeup`. If a connected peer falls silent, this node tries a
+   * second socket beside the first one.
+   *
+   * In one of 256 handshakes, a C node's challenge looks like that of a Beamish node. This node then abandons
+   * the handshake, and connects again. So a C node must call `ei_accept` again after a failure.
    *
    * @throws ConnectionError if the node cannot be reached
    * @throws HandshakeError if one of the nodes refuses, for example because the cookies differ
@@ -576,7 +589,13 @@ export class Node {
    * be reached. Use it for backpressure, when `send()` has returned false. It has nothing to do with a drain
    * in `stop()`.
    *
-   * If you send much data to an entity's host, do not delay its other messages by over 5 seconds. Calls and
+   * Any bytes from a node are a sign of life. So if a large import fills a slow link, both nodes keep their
+   * keys and running steps. A frozen host also keeps its keys while its operating system still sends the
+   * import. If a host is lost meanwhile, its keys go to one side of that link. They may fail over only after
+   * the import if it delays all links between the hosts, or if the host was lost in the import's first 11
+   * seconds.
+   *
+   * Still, do not let your data delay the other messages to an entity's host by over 5 seconds. Calls and
    * failovers can wait behind the data, and a host with `onPartition: 'stop'` stops its keys. If no bytes
    * arrive in one direction for that long, the effect is that of a network partition.
    *

@@ -16,8 +16,16 @@ import { Runtime } from './runtime.ts';
 /**
  * Starts a node. One OS process can have several.
  *
- * Whitespace around an option or a variable is ignored, and so are blank items in a list. A blank variable
- * counts as not set, but a blank `BEAMISH_COOKIE` is refused. Passwords and your data stay as they are.
+ * Whitespace around a setting, such as a line end or a byte order mark, is ignored in options, variables,
+ * flags and files. So are blank items in a list. A blank variable counts as not set, but a blank option or
+ * `BEAMISH_COOKIE` is refused. A blank `secret` of `gossip()` without `seal` only logs a warning. Passwords
+ * and your data stay as they are. So do the path of a storage that exists and the spaces in the name of a
+ * PostgreSQL schema, because states may be stored under them.
+ *
+ * Under the fake timers of Vitest or Jest, calls still get their answers, while sleeps, retries and timeouts
+ * follow the fake clock. Use `memory()`, because fake timers do not wait for a disk. To wait for a task, call
+ * a method that returns its `run()`, as in `const done = client.fulfil()`, advance the clock, and then `await
+ * done`. For several nodes, or for days of time, use a `SimCluster`.
  *
  * @throws OptionsError if an option is unknown, has a wrong value, or is impossible on this machine
  * @throws NameTakenError if a node with this name already runs on this machine

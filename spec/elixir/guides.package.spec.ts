@@ -125,6 +125,31 @@ describe('JavaScript from Elixir', { ...needs('Elixir'), timeout: LONG }, () => 
     expect(await elixir.run(['run', join(folder, 'run.exs')])).toContain('rendered Cart\n');
   });
 
+  it("the renderers for live_svelte and live_react call those packages' JavaScript files", async () => {
+    const source = readFileSync(new URL('../../src/elixir/nodejs/lib/nodejs.ex', import.meta.url), 'utf8');
+    const folder = elixir.mkdir('other-views');
+    for (const bundle of ['svelte', 'react-components']) {
+      mkdirSync(join(folder, bundle));
+      const code = `exports.render = (name, { items }) => ['${bundle}', name, items].join(' ');`;
+      writeFileSync(join(folder, bundle, 'server.js'), code);
+    }
+    writeFileSync(join(folder, 'package.json'), '{ "type": "commonjs" }');
+    // These packages are not installed here, so this test defines what the renderers use of them.
+    const script = [
+      `{:ok, _} = Beamish.start_link(path: ${JSON.stringify(folder)})`,
+      'defmodule LiveSvelte.SSR, do: @callback render(String.t(), map, map) :: term',
+      'defmodule LiveReact.SSR, do: @callback render(String.t(), map, map) :: term',
+      'defmodule LiveSvelte.Encoder, do: def(encode(props), do: %{props | items: "encoded"})',
+      ...source.match(/^ {6}defmodule Shop\..*?^ {6}end$/gms),
+      'IO.puts(Shop.SvelteRenderer.render("Cart", %{items: 2}, %{}))',
+      'IO.puts(Shop.ReactRenderer.render("Cart", %{items: 2}, %{}))',
+    ];
+    writeFileSync(join(folder, 'run.exs'), script.join('\n'));
+    expect(await elixir.run(['run', join(folder, 'run.exs')])).toContain(
+      'svelte Cart encoded\nreact-components Cart 2\n',
+    );
+  });
+
   it('a program that uses the hex package nodejs works after the one changed line of the guide', async () => {
     const { cwd } = await elixir.follow(
       `mix new shop --sup

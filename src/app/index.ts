@@ -51,7 +51,8 @@ const apps = shared('apps', () => new WeakMap<object, App>());
  * Next.js never evaluates `instrumentation.ts` again, so for hot reload also import your module in
  * `app/layout.tsx`.
  *
- * With `NODE_ENV=production`, the first evaluation stays, and later ones change nothing.
+ * With `NODE_ENV=production`, the first evaluation stays, and later ones change nothing. Static hosts,
+ * serverless functions and `vite preview` cannot run a node, so in production the app needs its own server.
  *
  * @param options - as for `startNode()`
  * @param setup - runs when the node has started, for example to call `serve()`. It may be async, and may

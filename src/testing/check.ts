@@ -38,7 +38,8 @@ export interface CheckOptions {
   readonly always?: Predicate | readonly Predicate[];
   /**
    * Predicates that must hold at the same time after the faults. They are checked twice: among the nodes that
-   * have survived, and again after the other nodes have restarted. @default converged
+   * have survived, and again after the other nodes have restarted. So a predicate must allow for dead nodes:
+   * use `cluster.nodes()`, which lists the running ones. @default converged
    */
   readonly eventually?: Predicate | readonly Predicate[];
   /**

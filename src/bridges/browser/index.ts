@@ -71,6 +71,9 @@ export type Live<Actors> = {
    *
    * What fails gets a `ConnectionError`. The same happens if a lost connection comes back as another user,
    * except that a loop over a feed resumes after its last item.
+   *
+   * Every other call runs as the user of the connection that carries it. That includes a call that waits for
+   * the first connection, or for the one after `reconnect()` or `close()`.
    */
   reconnect(): void;
   /**
@@ -149,6 +152,8 @@ const isName = (key: string | symbol): key is string =>
  * await live.room('tea').say('hello');
  * for await (const message of live.room('tea').messages()) console.log(message);
  * ```
+ *
+ * Import only the type of `actors` from your server's code, so that no server code gets into the bundle.
  *
  * Arguments and results are plain data: see `node_modules/beamish/docs/erlang-elixir/serialization.md`. A
  * feed skips an event that a browser cannot get, and counts it in `missed`.

@@ -71,8 +71,9 @@ export interface FirstOptions<Value> {
    * is a string or a number. `true` means that everybody may see `first`. If `authorize` returns an object
    * without an `id`, no user matches, so give it one.
    *
-   * The hook drops `first` when its client connects as another user, and at `reconnect()`. A hook that mounts
-   * after `reconnect()` or `close()`, and before the next connection has opened, drops it too.
+   * The hook drops `first` when its client connects as another user, and at `reconnect()`, also in a page or
+   * a component that a router has cached. A hook that mounts after `reconnect()` or `close()`, and before the
+   * next connection has opened, drops it too.
    *
    * Without this option, `first` is only for a client that has no user, and never had one.
    */
@@ -202,7 +203,8 @@ export function useFeed(open: OpenStream<unknown>, deps: readonly unknown[], opt
 /**
  * Reads a method that yields, and returns its `items` so far. With `reduce`, it returns a `value` instead.
  * Unmounting cancels the method. The hook does not repeat the call by itself: a lost connection gives it an
- * `error`, and so does an `<Activity>` that hides it before the end. A change of user also empties it.
+ * `error`, and so does an `<Activity>` that hides it before the end. A change of user empties it, and gives
+ * it an `error` too.
  *
  * ```js
  * const { items, done, error } = useStream(() => live.speaker().say(text), [text]);
@@ -234,8 +236,12 @@ export function useStream(
  * Returns the last `value` of a stream, such as that of `self.latest()`. Until one arrives, it is `first`
  * or `undefined`.
  *
- * ```js
- * const { value, error } = useLatest(() => live.counter(id).count(), [id]);
+ * ```jsx
+ * function Counter({ id }) {
+ *   const { value, error } = useLatest(() => live.counter(id).count(), [id]);
+ *   if (error?.code === 'unauthorized') return <button onClick={logIn}>Log in</button>;
+ *   return <p>Count: {value}</p>;
+ * }
  * ```
  */
 export function useLatest<Value>(

@@ -124,7 +124,8 @@ export interface ServedMethods {
    * hangs has the same effect as in `allow`. `retry` and `idempotencyKey` compare the parsed values, so a
    * default that changes, such as a random id or the time, fails a repeat: make it in the method instead.
    *
-   * With a list of names, such as `['sell']`, the methods get whatever a client sends.
+   * With a list of names, such as `['sell']`, the methods get whatever a client sends, so they must check
+   * their arguments.
    */
   readonly methods: readonly string[] | { readonly [method: string]: readonly ArgumentSchema[] };
 }

@@ -105,7 +105,7 @@ export class ActorSelf extends Self {
    * Lets a method answer its caller later. Return the object, so that callers see the right type, and call
    * its `reply` or `fail` when the answer is known. Meanwhile the process handles other messages. If the
    * method was called with `cast()`, `reply` and `fail` do nothing. Once the caller has given up or ended,
-   * the node forgets the call, and no drain waits for it.
+   * the node forgets the call: no drain waits for it, and that caller gets no later `reply`.
    *
    * ```ts
    * import { actor, type Deferred, startNode } from 'beamish';
@@ -134,8 +134,11 @@ export class ActorSelf extends Self {
    *
    * In an entity, a planned move of the key waits for the reply. The call fails only if the reply outlasts
    * the drain, needs a new call while all hosts stop, or was deferred after the move began and takes over 2
-   * seconds (30 while a task works). With an idempotency key, answer also after `callSignal` has aborted,
-   * because repetitions wait for that answer.
+   * seconds (30 while a task works). After such a late reply, the key leaves at once, so a step that it has
+   * begun meanwhile can be aborted and repeated. To avoid all this, return `task.run()` instead.
+   *
+   * With an idempotency key, answer also after `callSignal` has aborted, because repetitions wait for that
+   * answer.
    */
   deferReply<T = unknown>(): Deferred<T> {
     return this.#behaviour.deferReply() as Deferred<T>;

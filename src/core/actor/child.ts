@@ -42,7 +42,8 @@ export interface ChildOptions extends Omit<SpawnOptions, 'name'> {
    * While another process has the global name, the child stands by, and starts when the name is free. A
    * standby does not run its setup, does not count as a restart, and does not delay the children after it.
    * `whichChildren()` lists a standby without a pid. A child releases its global name when its setup fails,
-   * and during a backoff, so a standby on another node can take over.
+   * so a standby on another node can take over. A child from the supervisor's list also does so during a
+   * backoff. An added child that restarts alone keeps the name for up to three seconds of its backoff.
    *
    * A `temporary` child never stands by: it is dropped if the name is taken. A `transient` child that ends
    * itself without a failure also ends its `transient` standbys, on all connected nodes. A later
@@ -104,7 +105,7 @@ export const SUPERVISES: unique symbol = Symbol.for('beamish.supervises') as nev
  *
  * const Clock = actor('clock', () => ({ now: () => new Date() }));
  * const Top = supervisor('top', {}, () => [
- *   child(Clock, [], { name: 'clock', restart: 'transient' }),
+ *   child(Clock, [], { name: 'clock', restart: 'transient', mailbox: { max: 1_000 } }),
  * ]);
  *
  * const node = await startNode();

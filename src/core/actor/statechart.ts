@@ -92,8 +92,8 @@ export interface StatechartOptions {
  *
  * - The machine gets `{ key }` as its input.
  * - With a `storage`, the state is written at the start and after each event that changes something. The next
- *   event and the answer to `send` wait until the state is written, and callers see only stored snapshots. An
- *   event that changes nothing costs no write.
+ *   event and the answer to `send` wait until the state is written, and callers see only stored snapshots.
+ *   Actions, including `sendTo`, run before the write. An event that changes nothing costs no write.
  * - The context can contain every value that can be sent between Beamish nodes, and references to the
  *   machine's own actors. Spawn these by their names in `setup({ actors })`. Instead of an `actorRef()`, keep
  *   the name or key of the process.
@@ -108,8 +108,8 @@ export interface StatechartOptions {
  *   it. The stored snapshot stays intact meanwhile. A delay that both states share keeps running; other
  *   delays count from the upgrade.
  *
- * When a deploy changes an `after` of an active state, also in a child machine, a waiting key behaves as
- * follows:
+ * When a deploy changes an `after` of an active state, also in a child machine, the change reaches a waiting
+ * key when a call or an old timer next loads it. The key then behaves as follows:
  *
  * - Another number or name: the delay counts from when the state was entered, and fires at once if overdue.
  * - Another value for the same name in `setup({ delays })`, or a function in place of another delay: the key

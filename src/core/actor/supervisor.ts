@@ -91,7 +91,7 @@ export const TASK = atom('Elixir.Task.Supervised');
 
 /**
  * Defines a supervisor: a process that starts other processes, its children, and restarts them when they
- * fail.
+ * fail. An entity with `state` needs no supervisor, because Beamish rolls back its failed call.
  *
  * ```ts
  * import { actor, child, startNode, supervisor } from 'beamish';

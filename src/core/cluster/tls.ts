@@ -24,7 +24,10 @@ import type {
 import { describeReason } from '../process/index.ts';
 import { tidy } from '../settings.ts';
 
-/** A certificate, and which certificates of the other side are accepted. */
+/**
+ * A certificate, and which certificates of the other side are accepted. If `cert`, `key` or `ca` is damaged,
+ * `startNode()` fails and names the option.
+ */
 export interface TlsSideOptions {
   /**
    * The certificate in PEM, followed by intermediate certificates. It is a string, a `Buffer` or the path of

@@ -14,7 +14,8 @@ export interface DnsOptions {
   readonly query: string;
   /**
    * The part of the node names before the `@`. With a regular expression, the port mapper of each address is
-   * asked for its nodes, and those that match are used. Hidden Beamish nodes are left out.
+   * asked for its nodes, and those that match are used. Hidden Beamish nodes are left out. Omit this option
+   * where the names change with each deploy, as on Fly.io.
    * @default all nodes that the port mappers list
    */
   readonly basename?: string | RegExp;

@@ -45,8 +45,8 @@ export interface GossipOptions {
    * encrypts with the first secret and accepts all of them. So you can rotate the secret without downtime:
    * set `[old, new]` on every node, then `[new, old]`, then `new`.
    *
-   * If the first secret has whitespace or quotes around it, the node sends each heartbeat twice: with and
-   * without them. @default no encryption
+   * libcluster takes each byte of a secret. So if the first secret has whitespace or quotes around it, the
+   * node sends each heartbeat twice: with and without them. @default no encryption
    */
   readonly secret?: string | Uint8Array | readonly (string | Uint8Array)[];
   /**
@@ -56,9 +56,9 @@ export interface GossipOptions {
    */
   readonly seal?: 'secretbox';
   /**
-   * Which datagrams to send and accept: `"libcluster"`, `"sealed"`, or `"both"`. With `"both"` you can
-   * introduce `seal` node by node. If the cluster has no secret yet, use two topologies instead, one plain
-   * and one sealed.
+   * Which datagrams to send and accept: `"libcluster"`, `"sealed"`, or `"both"`. To introduce `seal`, deploy
+   * it with `"both"` node by node, and then remove this option. If the cluster has no secret yet, use two
+   * topologies instead, one plain and one sealed.
    * @default "sealed" with `seal`, otherwise "libcluster"
    */
   readonly wire?: Wire;

@@ -28,8 +28,18 @@ import type { Strategy, StrategyContext } from './strategy.ts';
  * Set `secret` if other people can use the network. Without it, any machine on the network can send node
  * names, and this node connects to them.
  *
- * ```js
- * const node = await startNode({ discovery: gossip({ secret: process.env.GOSSIP_SECRET }) });
+ * ```ts
+ * import { gossip, startNode } from 'beamish';
+ *
+ * const discovery = gossip({
+ *   port: 45892,
+ *   ifAddr: '0.0.0.0', // libcluster's if_addr
+ *   multicastAddr: '233.252.1.32',
+ *   multicastTtl: 1,
+ *   secret: process.env.GOSSIP_SECRET,
+ * });
+ * const node = await startNode({ discovery });
+ * await node.stop();
  * ```
  *
  * The options are those of libcluster, in camelCase. Give each cluster on a network its own `port`, so that
@@ -47,7 +57,8 @@ import type { Strategy, StrategyContext } from './strategy.ts';
  * If a node's own heartbeats do not return within 2 s, the node joins the multicast groups again every
  * minute. The node also joins the groups again if its heartbeats stop returning, by default for 17 s. A
  * broken socket is reopened after a random backoff from 250 ms to 10 s, or at once if the interfaces change.
- * After a crash, the strategy restarts with a backoff from half a second to a minute.
+ * The node checks them every 2 s. Unlike libcluster, the strategy needs no supervisor: after a crash, it
+ * restarts with a backoff from half a second to a minute.
  *
  * @throws OptionsError if an option has a wrong value. `startNode()` rejects with this error if `multicastIf`
  *   names an interface that does not exist

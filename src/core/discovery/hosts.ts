@@ -31,8 +31,18 @@ export interface HostAt {
  * const node = await startNode({ discovery });
  * ```
  *
- * It replaces two strategies of libcluster: for `Epmd`, pass the names, and for `ErlangHosts`, the hosts of
- * `.hosts.erlang`. Their `timeout` is `interval` here.
+ * Blank items are ignored, so the list can come from an environment variable, even with a comma at its end:
+ *
+ * ```ts
+ * import { hosts, startNode } from 'beamish';
+ *
+ * const peers = process.env.PEERS ?? 'shop@127.0.0.1, office@127.0.0.1,';
+ * const node = await startNode({ discovery: hosts(peers.split(',')) });
+ * await node.stop();
+ * ```
+ *
+ * `hosts()` replaces two strategies of libcluster: for `Epmd`, pass the names, and for `ErlangHosts`, the
+ * hosts of `.hosts.erlang`. Their `timeout` is `interval` here.
  *
  * @param nodes - names, names with their ports, or hosts. Write a host without a dot as `{ host: 'db1' }`
  * @throws OptionsError if a name, a port or an option has a wrong value

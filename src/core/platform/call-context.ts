@@ -63,11 +63,22 @@ export function detachedScope(tracing: Tracing | undefined, rejections: Rejectio
  * ```ts
  * import { actor, startNode, withContext } from 'beamish';
  *
- * const Door = actor('door', (self) => ({ open: () => `opened for ${self.context.user}` }));
+ * const Audit = actor('audit', (self) => ({
+ *   record: (action: string) => console.log(`${self.context.user} ${action}`),
+ * }));
+ * const Orders = actor('orders', (self) => ({
+ *   cancel: (id: number) => self.client(Audit, 'audit').record(`cancelled order ${id}`),
+ * }));
+ *
  * const node = await startNode();
- * const door = node.client(Door, node.spawn(Door));
- * console.log(await withContext({ user: 'Ada' }, () => door.open())); // opened for Ada
+ * node.spawn(Audit, [], { name: 'audit' });
+ * const orders = node.client(Orders, node.spawn(Orders));
+ * await withContext({ user: 'Ada' }, () => orders.cancel(42));
  * await node.stop();
+ * ```
+ *
+ * ```text
+ * Ada cancelled order 42
  * ```
  *
  * @param values - are copied as JSON, of at most 16,384 characters

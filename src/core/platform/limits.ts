@@ -4,9 +4,14 @@ import { checkInteger, checkOptions, wrongOption } from '../checks.ts';
  * The limits of a node. The end of each name says what is counted, such as bytes or messages. If a message is
  * malformed or exceeds a limit, the node keeps running. At most, it closes the connection with this peer.
  *
- * On Node.js, a node also refuses a message whose values would fill its heap (`--max-old-space-size`). Peers
- * can still exhaust the heap with many messages, or with one that a handler copies or keeps. Against that,
- * lower `frameBytes` and use bounded mailboxes.
+ * On Node.js, a node also refuses a message whose values would fill its heap (`--max-old-space-size`). If the
+ * heap was nearly full a moment ago, a message that needs over a tenth of it can be refused although it would
+ * fit, because the gaps between old objects count as used.
+ *
+ * Peers can still exhaust the heap with many messages, with one that a handler copies or keeps, or with a
+ * very large one while the heap is over half full. Against that, lower `frameBytes` and use bounded
+ * mailboxes. A node never refuses the messages of entities' hosts, which tools use too, or another node's
+ * lists of global names and groups. If these do not fit, raise `--max-old-space-size`.
  *
  * The counter `connection.unreadable` counts the messages that cannot be decoded.
  *
@@ -22,6 +27,10 @@ export interface Limits {
    * On Node.js, a node also stops reading a shorter message that is about to fill its heap, and keeps the
    * connection. A call then fails with an error that names the message's size. On Bun and Deno, the node runs
    * out of memory instead.
+   *
+   * A message can take far more heap than its length suggests: five million objects such as `{ a: 1, b: 2 }`
+   * travel as 35 MB, and need over 300 MB. Send large data as a stream, or raise the receiver's
+   * `--max-old-space-size`.
    *
    * @default 134_217_728 (128 MiB)
    */

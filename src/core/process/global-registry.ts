@@ -5,16 +5,23 @@ import type { AnyPid, GlobalName, GlobalNames } from './destination.ts';
 /**
  * Names that are unique in the whole cluster, and locks: `node.global` and `self.global`.
  *
+ * Beamish nodes send each other a heartbeat each second, and reopen a broken connection at once. Only names
+ * and locks use these heartbeats: links, monitors and calls wait for `netTickTime`.
+ *
  * The common faults are in node_modules/beamish/docs/actors/names.md. These cases can occur too:
  *
  * - Of two nodes, only the alphabetically first is a majority on its own. If that node loses power, new names
- *   and locks on the other wait for `netTickTime`, and the signals of its locks abort.
+ *   and locks on the other wait for `netTickTime`, and the signals of its locks abort. That holds even if the
+ *   other node learns that the first has ended, unless it does so within 11 seconds.
  * - A node that starts during a fault does not count towards a majority.
  * - If two nodes lose only each other, they keep their names and locks, but cannot call each other's names. A
  *   registration or lock that is under way then waits for 11 seconds on these two, and about 5 seconds on
  *   other nodes.
  * - A frozen node that resumes keeps the names that nobody has taken, and its actors answer their waiting
  *   calls.
+ * - If a firewall rejects connections to a running node, the other nodes conclude that it has ended, and free
+ *   its names. Without `postgres()`, they also free its locks, and a key can have two processes for up to 10
+ *   seconds. So let firewalls drop packets instead.
  */
 export interface GlobalRegistry {
   // ---- names

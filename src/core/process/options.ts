@@ -46,9 +46,16 @@ export interface ClientOptions extends CallOptions {
    * the call is repeated until its `timeout`, ahead of the caller's later calls. The entity remembers the key
    * for a day: see its option `idempotencyTtl`.
    *
+   * A serverless function may run twice for one event, so take the key from the event, such as a webhook's
+   * id. To add a job only once, a constant such as `'add'` is enough. It also holds after `self.remove()`,
+   * whereas a check that the task's `status` is `'idle'` protects only until that removal.
+   *
    * If the method has begun a generator, or has committed without a reply, as after `self.save()` and an
    * error, the repetition fails with `mayHaveRun: true`. An entity without `state` refuses the call without
    * running it.
+   *
+   * Despite its key, a call can commit twice in a network partition with `copies()`, or after PostgreSQL
+   * fails over to an asynchronous replica.
    */
   readonly idempotencyKey?: string | undefined;
   /**

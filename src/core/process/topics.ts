@@ -30,8 +30,10 @@ export interface Topic<T = unknown> {
 /** Options of `subscribe()`. */
 export interface SubscribeOptions {
   /**
-   * How many values may wait for a slow loop. Then the oldest are dropped. All subscriptions of a node
-   * together keep at most a quarter of its heap, and 512 MiB. @default as many as fit into 32 MiB
+   * How many values, of any size, may wait for a slow loop. Then the oldest are dropped. All subscriptions of
+   * a node together keep at most a quarter of its heap, and 512 MiB. Beyond that, the largest buffers are
+   * cut.
+   * @default as many as fit into 32 MiB, which is enough for a burst of 100,000 small values
    */
   readonly keep?: number;
   /** Ends the loop when it is aborted, without an error. */
@@ -47,10 +49,13 @@ export interface SubscribeOptions {
 export interface Subscription<T> extends AsyncIterableIterator<T>, Disposable {
   /**
    * How many values were dropped, for example because the loop was too slow. It also grows by one when values
-   * may have been lost: if this node loses its connection to another one, and if a caller's loop resumes.
-   * Values are also dropped if the publisher is 48 MiB ahead of a connection (await `drained()` to avoid
-   * that), if 32 MiB wait for a pool's blocked worker, and if the node stops before the loop has read them.
-   * The count also works after `filter()` and `map()`, and on the stream that a caller or a browser reads.
+   * may have been lost: if a caller's loop resumes, and if this node loses its connection to another one,
+   * unless that one has stopped. The count also works after `filter()` and `map()`, and on the stream that a
+   * caller or a browser reads.
+   *
+   * Values are also dropped if the publisher is 48 MiB ahead of a connection, so await `drained()`. While 32
+   * MiB wait for a pool's blocked worker, the newest values are dropped. A node that stops drops the unread
+   * values, because a drain does not wait for the loop.
    */
   readonly missed: number;
   /**
@@ -72,8 +77,10 @@ export interface Subscription<T> extends AsyncIterableIterator<T>, Disposable {
 
 /**
  * Names a pub/sub topic. Any code can publish to it, and each subscriber on a connected node gets its own
- * copy of the value once. A new subscription can also get a value that was already on its way. Nothing is
- * stored: for events that must not be lost, use a feed.
+ * copy of the value once. Nothing is stored: for events that must not be lost, use a feed.
+ *
+ * A value travels to a Beamish node once, and its subscribers there share the memory until each reads its
+ * copy. So a new subscription can also get a value that was already on its way.
  *
  * A topic is the process group of the same name, so an Erlang process can join that group to subscribe.
  *

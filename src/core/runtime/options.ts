@@ -86,13 +86,15 @@ export interface CoreOptions {
    */
   readonly namedBy?: string;
   /**
-   * The shared secret of a cluster: 1 to 255 Latin-1 characters.
+   * The shared secret of a cluster: 1 to 255 Latin-1 characters. An attacker can guess a short cookie from a
+   * handshake or from the signatures in feeds, but cannot recover a long random one.
    *
    * Without this option and without `BEAMISH_COOKIE`, the cookie comes from the file `~/.erlang.cookie`,
    * which is created if it does not exist. If the project's `package.json` has
    * `"beamish": { "cluster": "shop-1f9a" }`, as `beamish new` writes it, this file and this name give the
-   * project a cookie of its own. So several projects on one machine stay apart. If the file cannot be
-   * created, a node without `discovery` gets a random cookie, which no other program knows.
+   * project a cookie of its own. So several projects on one machine stay apart. In one cluster, their
+   * entities of the same name would share their keys, and calls would fail with `has no such method`. If the
+   * file cannot be created, a node without `discovery` gets a random cookie, which no other program knows.
    *
    * To rotate the cookie, give this option a list of up to four. The node accepts each of them. When it
    * connects, it tries them in this order. `BEAMISH_COOKIE` holds only one cookie. See also
@@ -137,9 +139,11 @@ export interface CoreOptions {
   readonly allow?: readonly string[];
   /**
    * Allows only encrypted connections. Without this option, connections with Erlang nodes, Bun and Deno are
-   * plain. Two Beamish nodes on Node.js still switch to TLS after the handshake, and an attacker cannot
-   * prevent that. They stay plain only as the two ends of one loopback socket, with no tunnel or proxy
-   * between them. Lookups at the port mapper are never encrypted.
+   * plain. Two Beamish nodes on Node.js, including those of commands and the dashboard, still switch to TLS
+   * after the handshake. Each appends its offer to its name, where Erlang nodes ignore it. The proofs of the
+   * cookie cover both offers, so an attacker cannot remove one. Such nodes stay plain only as the two ends of
+   * one loopback socket, with no tunnel or proxy between them. Lookups at the port mapper are never
+   * encrypted.
    *
    * All nodes of a cluster need the same kind of TLS:
    *
@@ -199,7 +203,8 @@ export interface CoreOptions {
    * Before it runs a key, a starting node also waits for the nodes that it has found: up to 2 seconds for
    * addresses that stay silent, and 200 ms for further answers to gossip. If gossip finds nobody for 2
    * seconds, the node goes on alone. In case the network blocks gossip, add a strategy that lists the nodes,
-   * such as `hosts()`.
+   * such as `hosts()`. The node also goes on alone if discovery finds only nodes without entities, or if the
+   * other hosts are paused or busy for 5 to 7 seconds. So avoid long synchronous work.
    *
    * @default none
    */
@@ -231,12 +236,13 @@ export interface CoreOptions {
   /**
    * What happens when two nodes lose the connection to each other in a cluster with Erlang nodes. With
    * `true`, all other members disconnect from both, as in Erlang/OTP 25 and later, so that all members have
-   * the same global names. Two Beamish nodes first have 11 seconds to reconnect. Without Erlang nodes, nobody
-   * is disconnected. All nodes of a cluster need the same value. @default true
+   * the same global names. Discovery then connects them again. Two Beamish nodes first have 11 seconds to
+   * reconnect. Without Erlang nodes, nobody is disconnected. All nodes of a cluster need the same value.
+   * @default true
    */
   readonly preventOverlappingPartitions?: boolean;
   /**
-   * Failure detection: milliseconds until a node that sends nothing counts as lost, plus or minus a quarter.
+   * Failure detection: milliseconds until a node that sends nothing counts as lost, or up to a quarter more.
    * It is also how long a silent node keeps its locks. Global names wait only 11 seconds for it, and less if
    * this is under 10 seconds. All Beamish nodes of a cluster need the same value.
    *
@@ -254,8 +260,8 @@ export interface CoreOptions {
   /**
    * Milliseconds that the node spins while it waits for the next bytes of a connection, instead of sleeping;
    * 0 to 1,000. It spins only while reads follow each other within 0.25 ms on average. On a machine with idle
-   * cores, sequential calls become faster. It costs CPU time, and makes calls slower on a busy machine.
-   * Ignored with one core. @default 0
+   * cores, a value such as 0.25 makes sequential calls faster. It costs CPU time, and makes calls slower on a
+   * busy machine. Ignored with one core. @default 0
    */
   readonly busyWait?: number;
   /**
@@ -275,9 +281,16 @@ export interface CoreOptions {
    */
   readonly payload?: 'msgpack' | 'etf';
   /**
-   * Whether messages between processes of this node are serialized, as if they went to another node.
-   * Then no two actors share an object, and a value that cannot be sent fails here too. It makes local
-   * messages several times slower, so use it in tests. @default false; true in a `SimCluster`
+   * Whether messages between processes of this node are serialized, as if they went to another node. Then no
+   * two actors share an object, and a value that cannot be sent fails here too. It makes local messages
+   * several times slower, so use it in tests.
+   *
+   * Without this option, the address decides whether two processes of one node share an object. With a pid or
+   * a local name, they share arguments, results, messages, the items of streams and the `data` of a
+   * `ReplyError`. With an entity, a global name or a topic, the receiver gets a copy, so the result is the
+   * same wherever it runs. A `URL` is copied too, but functions and instances of other classes stay shared.
+   *
+   * @default false; true in a `SimCluster`
    */
   readonly encodeLocal?: boolean;
   /**
@@ -306,7 +319,8 @@ export interface CoreOptions {
    * If your app listens for SIGTERM or SIGINT, Beamish stops the nodes but does not exit. If it listens for
    * SIGHUP, Beamish does nothing at this signal. Not available in simulations and in worker threads.
    *
-   * To finish other work first, such as HTTP requests, omit this option and choose the order yourself:
+   * With this option, an HTTP server would accept requests while the node stops, and their calls would fail.
+   * So to finish requests or other work first, omit the option and choose the order yourself:
    *
    * ```ts
    * import { once } from 'node:events';
@@ -329,17 +343,24 @@ export interface CoreOptions {
    * process.kill(process.pid, 'SIGTERM'); // as a container platform does
    * ```
    *
+   * This handler waits five seconds for requests, so raise its `4_000` if yours take longer. Let pm2's
+   * `kill_timeout` allow that wait, the drain, and ten seconds more. `/ready` answers 200 until `node.stop()`
+   * begins. So let the load balancer probe the app's own port, or remove the instance from it before the
+   * signal.
+   *
    * @default false
    */
   readonly stopOnSignals?: boolean | StopOptions;
   /**
    * Whether an unhandled rejection ends the process that caused it, and not the whole app. A failed call
    * without `await` causes such a rejection, for example. Errors of handlers end only their process in any
-   * case.
+   * case. An exception in a callback of `setTimeout()` or `setInterval()` always ends the app, so catch
+   * errors there.
    *
-   * Beamish then runs each process in a context of `AsyncLocalStorage`. With `false`, start work that you do
-   * not await with `self.spawn(work, [], { link: true })`. If `work` fails, this ends the actor, and not the
-   * app. An actor must then also call through `self`, because a node that stops refuses calls through `node`.
+   * With `true`, Beamish runs each process in a context of `AsyncLocalStorage`. With `false`, start work that
+   * you do not await with `self.spawn(work, [], { link: true })`. If `work` fails, this ends the actor, and
+   * not the app. An actor must then also call through `self`, because a node that stops refuses calls through
+   * `node`.
    *
    * Unhandled rejections outside of all processes end the app as usual, but `uncaughtException` listeners
    * get the origin `"uncaughtException"` instead of `"unhandledRejection"`. That also holds without this

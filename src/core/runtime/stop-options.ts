@@ -23,9 +23,11 @@ export interface StopOptions {
    * - Open streams of generators, and running functions of `global.trans()`, are finished. An endless one
    *   takes the whole time.
    * - Running steps of tasks are finished, and new ones wait for the key's next node. A key moves when the
-   *   running steps of its shard have ended.
+   *   running steps of its shard have ended, and keeps answering calls meanwhile. For steps of up to 20
+   *   seconds, use `drain: 30_000`.
    *
-   * The node stops as soon as all work is done. With `drain: 0`, it does not even wait for handlers.
+   * The node stops as soon as all work is done. With `drain: 0`, it does not even wait for handlers. While
+   * another node is frozen, the stop takes the whole time, and up to 7 seconds more.
    *
    * An actor or stream that does not catch a `draining` error from its own call fails with the reason
    * `js_error`. Its work has begun, so its caller must not retry.

@@ -79,6 +79,10 @@ export function text(value: unknown): string {
 /**
  * Returns the bytes of a received binary, Erlang's type for bytes and text. Binaries that are valid UTF-8
  * arrive as strings, and this function converts them back. For example, `bytes('hi')` contains 104 and 105.
+ *
+ * Received bytes can be a view of their whole message, at any offset. For an `ArrayBuffer` with only those
+ * bytes, use `new Uint8Array(bytes).buffer`.
+ *
  * @throws EncodeError for a string with half of a surrogate pair, DecodeError for values that are not
  *   binaries
  */

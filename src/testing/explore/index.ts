@@ -124,6 +124,14 @@ const ALONE_MS = 3_000;
  * late sends add at most 40% to the number of runs, or six runs if that is more. `explore` prints how many it
  * has left out, and tries more with more `seeds`.
  *
+ * The requests that fail are a task's `call()`s, and those of a step to entities, sockets and `remote()`. A
+ * request fails once only if a retry is left. Each of these faults reveals its own kind of bug:
+ *
+ * - One failed request: a step treats `ECONNRESET` as a success.
+ * - A late retry: a `catch` around `Promise.all` releases a room, and the retry then books it.
+ * - A request that fails in each attempt: a `catch` refunds a charge that never reached the bank.
+ * - A late send: a call of `revoke()` overtakes the message `grant()`.
+ *
  * Runs with random faults follow, most of which begin at a write. It ends with the first run that fails: a
  * task is stuck, the client or the check throws an error, or a seed gives two different runs.
  *
@@ -153,9 +161,9 @@ const ALONE_MS = 3_000;
  * );
  * ```
  *
- * A step's request never comes late, and its answer at most 5 minutes while the client waits. Random faults
- * also begin behind long sleeps, and include partitions, pauses and outages of the database of up to 30
- * seconds. A deploy is tried both node by node and on all nodes at once.
+ * `explore` never delays a step's request. While the client waits, it delays an answer by at most 5 minutes.
+ * Random faults also begin behind long sleeps, and include partitions, pauses and outages of the database of
+ * up to 30 seconds. A deploy is tried both node by node and on all nodes at once.
  *
  * A step that the run reaches only after another fault, such as a compensation, is not made to fail. To test
  * that, or a late request, let your fake fail or delay the request. Injected delays can outlast a short

@@ -39,11 +39,14 @@ const databases = new WeakMap<object, Database>();
  * It listens on port 5432, without TLS. Every user, password and database name leads to the same database, as
  * its superuser. Each machine of each cluster has a database of its own. A crash drops the open transaction,
  * and keeps what was committed. `now()` and `pg_sleep()` use the clock of the machine. `random()` and
- * `gen_random_uuid()` follow the seed.
+ * `gen_random_uuid()` follow the seed. The SQL function `beamish.send()` works once a simulated node has
+ * created Beamish's schema.
  *
  * PGlite has one session, so transactions run one after the other, and a test finds no bugs of row locks or
  * isolation levels. If a transaction is idle for 5 seconds while another connection waits, it is rolled back:
- * its next statement fails with the code 40P01, and the timeline says why.
+ * its next statement fails with the code 40P01, and the timeline says why. So test overlapping transactions
+ * against a real PostgreSQL that has your tables: run a step twice at once with the same idempotency key, and
+ * repeat an HTTP request or a Kafka record with its key.
  *
  * A query that commits after a `pg_sleep()`, or uses advisory locks beside it, counts as a transaction:
  * others wait until it ends, also to call `pg_cancel_backend()`. A crash or a cancel request drops what comes

@@ -38,14 +38,22 @@ import { addValue } from './shape.ts';
  * scopes, and the shapes of their results in a JSON file. Commit that file. If the file is missing, it is
  * written, and the check passes.
  *
- * The check fails if a field of the state is removed, retyped or added below the top level without a higher
- * `version` and an `upgrade`; if `version` goes down, or goes up without an `upgrade`; if an entity, step or
- * scope disappears; if a result gains a field or changes its type; or if a run repeats a name more or less
- * often. Other changes update the file. To accept a break, delete its entry. A changed scenario, or a step
- * with an empty function, can report a false break.
+ * These changes fail the check:
+ *
+ * - A field of the state is removed, retyped or added below the top level, without a higher `version` and an
+ *   `upgrade`. For example, `address: { city }` gains `zip`.
+ * - `version` goes down, as after a reverted commit, or goes up without an `upgrade`.
+ * - An entity, step or scope disappears, as when `'charge'` becomes `'pay'`.
+ * - A result gains a field or changes its type, as when `40` becomes `{ price: 40 }`.
+ * - A run repeats a name more or less often, as when a loop with `step('mail', send)` gets a third item.
+ *
+ * Other changes update the file. To accept a break, delete its entry. A changed scenario, or a step with an
+ * empty function, can report a false break. Before you accept the break of such a step, check that the body
+ * never used its result.
  *
  * It sees values, not types, so it misses a renamed field inside a default of `null` or `[]`. It does not
- * check the rows of tables, the events of feeds, or the arguments of tasks.
+ * check the rows of tables, the events of feeds, or the arguments of tasks. So let new code handle their old
+ * shapes too.
  *
  * @param file - a path or a `file:` URL. Give each scenario a file of its own
  * @param scenario - the first argument of `explore`. Only the steps that it reaches are checked

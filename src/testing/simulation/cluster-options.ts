@@ -14,7 +14,8 @@ export interface SimClusterOptions extends SimNetworkOptions {
   /**
    * The default of the option `strict` for all nodes, including those that programs start. In a simulation, a
    * task is then also stuck if its body reads the clock or randomness, even if only a library there reads
-   * them for its own use, as the AI SDK does. The timestamps that common loggers add are allowed.
+   * them for its own use, as the AI SDK does. The timestamps that `console`, pino, winston, Bunyan, consola
+   * and `debug` add are allowed.
    * @default the test's environment variable `BEAMISH_STRICT`, else false
    */
   readonly strict?: boolean;

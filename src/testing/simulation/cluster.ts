@@ -213,6 +213,10 @@ export class SimCluster {
    * console.log(answer, cluster.nowMs);
    * ```
    *
+   * Simulated time covers `Date`, `Intl`, `performance`, timers and `AbortSignal.timeout`. The seed decides
+   * `Math.random`, `node:crypto` and `crypto`. The network covers TCP, TLS, HTTP, HTTPS, HTTP/2, `fetch` and
+   * DNS. A program also has its own environment, arguments, output, signals and `process.exit`.
+   *
    * Beamish's tests run small programs really and simulated, and compare their output. They also run these
    * stacks through `explore`: NestJS, Express with Sequelize, dotenv and bcrypt, Fastify with autoload,
    * Next.js standalone, Drizzle with migrations, Prisma, Apollo, grpc-js, socket.io with two servers, and
@@ -291,8 +295,24 @@ export class SimCluster {
   }
 
   /**
-   * Runs code of the test on a machine of its own, and moves time until its promise settles:
-   * `await cluster.as('customer', () => fetch('http://shop.sim/'))`. What it uses of Node.js is simulated.
+   * Runs code of the test on a machine of its own, and moves time until its promise settles. What it uses of
+   * Node.js is simulated, and faults of the network apply to it:
+   *
+   * ```ts
+   * import assert from 'node:assert/strict';
+   * import { createServer } from 'node:http';
+   * import { SimCluster } from 'beamish/testing';
+   *
+   * await using cluster = new SimCluster({ seed: 1 });
+   * await cluster.program('shop', () => createServer((_, response) => response.end('tea')).listen(80));
+   * const order = async () => (await fetch('http://shop.sim', { signal: AbortSignal.timeout(5000) })).text();
+   * assert.equal(await cluster.as('customer', order), 'tea');
+   *
+   * cluster.partition('customer', 'shop');
+   * await assert.rejects(cluster.as('customer', order), { name: 'TimeoutError' });
+   * cluster.heal();
+   * assert.equal(await cluster.as('customer', order), 'tea');
+   * ```
    *
    * An error that this code does not handle fails the test, also later in a timer or a listener: the call
    * that moves time rejects. If `program` has started `name`, such an error ends that program instead.
@@ -513,6 +533,9 @@ export class SimCluster {
    * Cuts the network between two groups of nodes, in both directions, until `heal`. Links within a group
    * stay. Like all faults of the network, it accepts the name of a node that starts later. So a misspelled
    * name throws no error, and the fault has no effect.
+   *
+   * Make one successful call before the fault. If a partition starts before the nodes have connected, or
+   * before the caller has located an entity, the call is never sent, and its bug stays hidden.
    */
   partition(groupA: Names, groupB: Names): void {
     this.#record('partition', groupA, groupB, ' | ');

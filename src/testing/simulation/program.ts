@@ -31,7 +31,8 @@ export interface ProgramOptions {
   /**
    * Packages that are loaded once, and shared with other programs and the test. That makes each start faster,
    * but their memory survives a crash. `true` shares all packages, and also all changes to `globalThis` and
-   * the built-in modules. Shared packages see the test's environment variables.
+   * the built-in modules. Native addons are always shared. They and the shared packages see the test's
+   * environment variables.
    * @default only `beamish` and `xstate`
    */
   readonly shared?: readonly string[] | boolean;

@@ -88,9 +88,9 @@ export const NETWORK_WARNINGS = {
    */
   GOSSIP_NOT_ENCRYPTED: ['warn', 'discovery', 'minute'],
   /**
-   * Gossip does not even receive its own heartbeats, so the network or a firewall probably blocks multicast.
-   * Try another `multicastIf`, the option `broadcastOnly`, or the strategies `hosts` and `dns`. On Linux, a
-   * socket that `ifAddr` binds to one address receives no multicast: set `multicastIf` instead.
+   * Gossip does not even receive its own heartbeats, so the network, a firewall or a VPN probably blocks
+   * multicast. Try another `multicastIf`, the option `broadcastOnly`, or the strategies `hosts` and `dns`. On
+   * Linux, a socket that `ifAddr` binds to one address receives no multicast: set `multicastIf` instead.
    */
   GOSSIP_RECEIVES_NOTHING: ['warn', 'discovery', 'always'],
   /**

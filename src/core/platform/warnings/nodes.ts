@@ -81,8 +81,8 @@ export const NODE_WARNINGS = {
   BROWSER_TOO_SLOW: ['warn', 'node', 'always'],
   /**
    * The cookie has quotes, spaces or a line end around it, which usually come from a file or an environment
-   * variable by mistake. This node accepts the cookie both with and without these characters. Remove them,
-   * one node after the other.
+   * variable by mistake. Erlang takes each byte of a cookie, so this node accepts the cookie both with and
+   * without these characters. Remove them, one node after the other.
    */
   COOKIE_EXTRA_CHARACTERS: ['warn', 'node', 'always'],
   /**

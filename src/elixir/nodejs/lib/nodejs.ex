@@ -41,7 +41,32 @@ defmodule NodeJS do
 
   Your own `ssr_module` can instead call `render` in the package's bundle with `Beamish.call!/3`. Below `priv`, the bundles are
   `static/server.mjs` for live_vue, `react-components/server.js` for live_react, and `svelte/server.js` for live_svelte, whose props need
-  `LiveSvelte.Encoder.encode/1` first. That also keeps `nil`, which `LiveSvelte.SSR.NodeJS` sends as the string `"null"`.
+  `LiveSvelte.Encoder.encode/1` first. That also keeps `nil`, which `LiveSvelte.SSR.NodeJS` sends as the string `"null"`:
+
+      defmodule Shop.SvelteRenderer do
+        @behaviour LiveSvelte.SSR
+
+        def render(name, props, slots) do
+          props = LiveSvelte.Encoder.encode(props)
+          Beamish.call!({"svelte/server.js", :render}, [name, props, slots], idempotent: true)
+        end
+      end
+
+      defmodule Shop.ReactRenderer do
+        @behaviour LiveReact.SSR
+
+        def render(name, props, slots),
+          do: Beamish.call!({"react-components/server.js", :render}, [name, props, slots], idempotent: true)
+      end
+
+  ## Embedded engines
+
+  QuickBEAM embeds QuickJS in the BEAM, mquickjs_ex a minimal QuickJS, and DenoRider embeds Deno, with V8. QuickBEAM limits the memory and the
+  steps of each context, whereas Node.js is no sandbox. Beamish and DenoRider compile JavaScript just in time, which suits large pages and heavy
+  computation.
+
+  Beamish and the Hex package `nodejs` use separate OS processes. So they run any npm package, such as a database driver, and a native crash does
+  not take down the BEAM. On Windows or without npm, use that Hex package or an embedded engine, because Beamish needs `/bin/sh` and npm.
   """
 
   @doc "See `NodeJS.Supervisor.start_link/1`."
