@@ -1,10 +1,13 @@
 /** A task has its arguments as they were at the call, however late a worker begins it. */
-import { expect, it } from 'vitest';
+import { Worker } from 'node:worker_threads';
+import { expect, it, vi } from 'vitest';
 import { transfer, tuple } from '../../../src/index.ts';
 import { closedGate, openGate, openGates, reached } from './open-gates.ts';
 import { errorOf, MODULE, node, nodes, open, setUp } from './open-pool.ts';
 
 setUp();
+
+const LARGE = 100_000;
 
 it.each(['thread', 'process'] as const)(
   'a caller reuses its objects while tasks wait for a %s',
@@ -97,14 +100,18 @@ it('a caller changes an argument while middleware holds the task', async () => {
 
 it('a task that is withdrawn from a stopped worker keeps its arguments', async () => {
   await using pool = await openGates(node, { tasksPerWorker: 2 });
-  const [gate, controller, order] = [closedGate(), new AbortController(), { id: 1 }];
+  const [gate, controller, order] = [
+    closedGate(),
+    new AbortController(),
+    { id: 1, bytes: Buffer.alloc(LARGE) },
+  ];
   const stopped = errorOf(pool.client({ signal: controller.signal }).pass(gate));
   await reached(gate);
   const noted = pool.client().note(order);
   order.id = 2;
   controller.abort();
   await Promise.all([stopped, noted]);
-  expect(await pool.client().seen()).toEqual([{ id: 1 }]);
+  expect(await pool.client().seen()).toMatchObject([{ id: 1, bytes: { length: LARGE } }]);
 });
 
 it('a task that finds its actor ended keeps its arguments', async () => {
@@ -125,4 +132,34 @@ it('each worker gets the option args as it was when the pool was made', async ()
   args[0] = 2;
   await using pool = await opening;
   expect(await pool.client().add(0)).toBe(1);
+});
+
+it("the copy of a waiting task moves to its thread, and the caller's buffer stays", async () => {
+  await using pool = await open();
+  using post = vi.spyOn(Worker.prototype, 'postMessage');
+  const bytes = new Uint8Array(LARGE).fill(1);
+  const values = [bytes, { bytes }, transfer(bytes.slice())];
+  const results = await Promise.all(values.map((value) => pool.client().echo(value)));
+  expect(results).toEqual([bytes, { bytes }, bytes]);
+  expect([bytes.length, ...post.mock.calls.map(([, moved]) => moved?.length)]).toEqual([LARGE, 0, 1, 1]);
+});
+
+it('middleware can repeat a task with a large buffer', async () => {
+  const hooked = await nodes.start({ aroundCall: async (_call, next) => [await next(), await next()] });
+  await using pool = await hooked.pool(MODULE, { size: 1 });
+  const results = await Promise.all([1, 2].map(() => pool.client().echo!(new Uint8Array(LARGE))));
+  expect(results).toMatchObject(Array(2).fill([{ length: LARGE }, { length: LARGE }]));
+});
+
+it.each(['thread', 'process'] as const)('a call to a %s refuses a detached buffer', async (isolation) => {
+  await using pool = await open({ isolation });
+  const bytes = new Uint8Array(1);
+  bytes.buffer.transfer();
+  for (const client of [pool.client(), node.client(pool.pids()[0]!)])
+    for (const value of [bytes, { buffer: bytes.buffer }, tuple(bytes)])
+      expect(await errorOf(client.echo(value))).toMatchObject({
+        code: 'EncodeError',
+        mayHaveRun: false,
+        message: expect.stringMatching(/^a detached buffer .* transferred before/),
+      });
 });

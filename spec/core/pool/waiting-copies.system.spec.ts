@@ -1,8 +1,8 @@
 /** A pool refuses a call while the copied arguments of waiting tasks take more than a quarter of the heap. */
 import { expect, it, vi } from 'vitest';
 import { heap } from '../../../src/core/platform/node/heap.ts';
-import { transfer } from '../../../src/index.ts';
-import { closedGate, openGate, openGates } from './open-gates.ts';
+import { LimitError, transfer } from '../../../src/index.ts';
+import { closedGate, openGate, openGates, reached } from './open-gates.ts';
 import { errorOf, nodes, setUp } from './open-pool.ts';
 
 setUp();
@@ -10,11 +10,13 @@ setUp();
 const MIB = 2 ** 20;
 const TWO_OF_FOUR = ['passed', 'passed', 'queue.max', 'queue.max'];
 
-/** Returns a pool whose copies may take 1 MiB. */
-async function openSmall(options = {}, nodeOptions = {}) {
+/** Returns a node whose copies may take 1 MiB. */
+async function startSmall(options = {}) {
   using _limit = vi.spyOn(heap, 'limitBytes', 'get').mockReturnValue(4 * MIB);
-  return await openGates(await nodes.start(nodeOptions), options);
+  return await nodes.start(options);
 }
+
+const openSmall = async (options = {}, nodeOptions = {}) => openGates(await startSmall(nodeOptions), options);
 
 /** Makes a call for each value while the worker is busy. */
 async function outcomes(pool, values) {
@@ -123,4 +125,52 @@ it('a task that is aborted in the queue makes room', async () => {
 it('a call that middleware answers makes room', async () => {
   await using pool = await openSmall({}, { aroundCall: () => 'cached' });
   for (const _round of [1, 2]) expect(await pool.client().note(new Uint8Array(2 * MIB))).toBe('cached');
+});
+
+it('the pools of a node share one quarter, and a flooded pool leaves the others a little room', async () => {
+  const node = await startSmall();
+  await using first = await openGates(node);
+  await using second = await openGates(node);
+  const values = Array(4).fill(new Uint8Array(0.6 * MIB));
+  expect(await Promise.all([outcomes(first, values), outcomes(second, [{}, ...values])])).toEqual([
+    TWO_OF_FOUR,
+    ['passed', 'passed', 'queue.max', 'queue.max', 'queue.max'],
+  ]);
+});
+
+it("a call to a worker's pid counts until the worker has answered", async () => {
+  const node = await startSmall();
+  await using pool = await openGates(node);
+  const [client, large] = [node.client(pool.pids()[0]!), new Uint8Array(2 * MIB)];
+  for (const gate of [closedGate(), closedGate()]) {
+    const passed = [client.pass(gate), client.note(large)];
+    await reached(gate);
+    const refused = errorOf(client.note(large));
+    openGate(gate);
+    await Promise.all(passed);
+    expect(await refused).toMatchObject({ code: 'LimitError', mayHaveRun: false });
+  }
+});
+
+it("a cast or a message to a worker's pid counts until it has left the node's thread", async () => {
+  const node = await startSmall();
+  await using pool = await openGates(node);
+  const [pid, large] = [pool.pids()[0]!, new Uint8Array(2 * MIB)];
+  const sends = [() => node.cast(pid, 'note', large), () => node.send(pid, large)];
+  for (const send of [...sends, ...sends]) {
+    send();
+    expect(send).toThrow(LimitError);
+    // This call needs no copy.
+    await node.client(pid).note(pid);
+  }
+});
+
+it('a worker that ends with calls to its pid makes room', async () => {
+  const node = await startSmall();
+  await using ended = await openGates(node);
+  await using pool = await openGates(node);
+  const lost = errorOf(node.client(ended.pids()[0]!).note(new Uint8Array(2 * MIB)));
+  node.exit(ended.pids()[0]!, 'kill');
+  await lost;
+  expect(await outcomes(pool, Array(4).fill(new Uint8Array(0.6 * MIB)))).toEqual(TWO_OF_FOUR);
 });

@@ -1,6 +1,5 @@
 /** A subscriber gets each published value, or counts it in `missed`. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { sizeOf } from '../../../src/core/process/topic-delivery.ts';
 import { actor, entity, memory, type NodeOptions, phoenixPubSub, topic } from '../../../src/index.ts';
 import { runtimeOf } from '../../../src/node.ts';
 import { converged } from '../../../src/testing/index.ts';
@@ -289,14 +288,4 @@ describe('in a cluster', () => {
     await cluster.run(b.stop());
     expect(String(cluster.timeline)).toContain('missed values (9 so far): the node has stopped');
   });
-});
-
-it('the size of a value includes a large part wherever it is, and a cycle once', () => {
-  const large = 'x'.repeat(MIB);
-  const wide = Object.fromEntries(Array.from({ length: 100 }, (_, n) => [`k${n}`, n === 37 ? large : n]));
-  const cycle: unknown[] = [large];
-  cycle.push([cycle, cycle]);
-  const deep = [[[[[[{ bytes: new Uint8Array(MIB) }]]]]]];
-  for (const value of [wide, cycle, deep, new Map([[1, new Set([large])]]), new Error(large)])
-    expect(Math.round(sizeOf(value) / MIB)).toBe(1);
 });

@@ -97,7 +97,7 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
     const resolved = resolvePoolOptions(options, workers.cores());
     // Workers start at any time, and all must get the same arguments.
     this.#o = { ...resolved, args: snapshot([...resolved.args], resolved.isolation, false) };
-    this.#copies = new WaitingCopies(system.heapBytes, resolved.isolation);
+    this.#copies = new WaitingCopies(system, (args) => snapshot(args, resolved.isolation));
     this.#workers = new WorkerSet({ system, workers, url: checkUrl(url), options: this.#o }, this.#queue, {
       feed: (worker) => this.#feed(worker),
       deferred: (worker, task) => this.#deferred(worker, task),
@@ -338,7 +338,8 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
       // Behind other work, the task may have to move to another worker. An idle worker needs no copy:
       // it begins the task, or sends the arguments back if its actor has ended.
       const isIdle = worker?.running === 0 && worker.streams === 0;
-      if (!isIdle) copy ??= this.#copies.add(method, args, isMapped);
+      task.ownsArgs = !isIdle && copy === undefined;
+      if (task.ownsArgs) copy = this.#copies.add(method, args, isMapped);
       task.args = copy?.args ?? args;
       task.releaseCopy = copy?.release;
     } catch (error) {

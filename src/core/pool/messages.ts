@@ -10,14 +10,14 @@ import { activeContext, contextIn, inContext, toHeader } from '../platform/call-
 import type { LogRecord } from '../platform/logger.ts';
 import type { Tracing } from '../platform/tracing.ts';
 import { type AnyDestination, At, EntityAddress, Global, type GlobalName } from '../process/index.ts';
-import { atom } from '../term/atom.ts';
-import type { Pid } from '../term/identifiers.ts';
+import { Atom, atom } from '../term/atom.ts';
+import { Pid } from '../term/identifiers.ts';
 import { ByteWriter } from '../term/index.ts';
 import { PRINT } from '../term/print.ts';
 import { Tuple, tuple } from '../term/tuple.ts';
 import { MsgpackPayload } from '../wire/payload/msgpack.ts';
 import type { ResolvedPoolOptions } from './options.ts';
-import { takeTransfers, transfer } from './transfer.ts';
+import { ownBuffers, takeTransfers, transfer } from './transfer.ts';
 
 /** How many numbers for processes a worker gets at once. The field `id` of a pid has room for these. */
 export const NUMBERS = 0x8000;
@@ -179,17 +179,24 @@ const SMALL_BYTES = 16_384;
 export const isCopiedWhole = (view: ArrayBufferView): boolean =>
   view.buffer.byteLength <= 2 * view.byteLength + SMALL_BYTES;
 
-/** @throws EncodeError if the value cannot be encoded */
-export function pack(value: unknown): Packed {
-  return packInside(value, NO_CONTAINERS);
+/**
+ * @param seen - gets objects of the value, for `largeBuffersIn`
+ * @throws EncodeError if the value cannot be encoded
+ */
+export function pack(value: unknown, seen?: Set<object>): Packed {
+  return packInside(value, NO_CONTAINERS, seen);
 }
+
+/** Returns the buffers that are faster to move than to copy. */
+export const largeBuffersIn = (seen: Set<object>): ArrayBuffer[] =>
+  [...seen].filter((one) => (one as ArrayBuffer).byteLength > SMALL_BYTES).flatMap(ownBuffers);
 
 const NO_CONTAINERS: readonly unknown[] = [];
 
 /** @param outer - the containers that were split on the way here. The codec refuses a cycle */
-function packInside(value: unknown, outer: readonly unknown[]): Packed {
+function packInside(value: unknown, outer: readonly unknown[], seen = new Set<object>()): Packed {
   const buffers: Uint8Array[] = [];
-  if (isCloneable(value, buffers, new Set())) return buffers.length === 0 ? { value } : { value, buffers };
+  if (isCloneable(value, buffers, seen)) return buffers.length === 0 ? { value } : { value, buffers };
   const found = !outer.includes(value) && hasSharedMemory(value, new Set()) ? split(value) : undefined;
   if (found !== undefined) {
     const inner = [...outer, value];
@@ -212,9 +219,19 @@ function split(value: unknown): [keyof typeof CONTAINERS, readonly unknown[]] | 
   return isPlain(value) ? ['object', Object.entries(value as object)] : undefined;
 }
 
+/** @throws EncodeError if the value's buffer is detached. An OS process would get it as an empty one */
+function isShared(value: object): boolean {
+  const buffer = ArrayBuffer.isView(value) ? value.buffer : value;
+  if (buffer instanceof ArrayBuffer && buffer.detached)
+    throw new EncodeError(
+      'a detached buffer cannot be sent: its memory was transferred before. To use a buffer twice, transfer a copy',
+    );
+  return buffer instanceof SharedArrayBuffer;
+}
+
 function hasSharedMemory(value: unknown, seen: Set<object>): boolean {
   if (typeof value !== 'object' || value === null || seen.has(value)) return false;
-  if ((ArrayBuffer.isView(value) ? value.buffer : value) instanceof SharedArrayBuffer) return true;
+  if (isShared(value)) return true;
   seen.add(value);
   const parts = Array.isArray(value) ? value : isPlain(value) ? Object.values(value) : split(value)?.[1];
   return parts?.some((part) => hasSharedMemory(part, seen)) === true;
@@ -230,10 +247,12 @@ export function unpack(packed: Packed): unknown {
   return packed.value;
 }
 
-const isObject = (value: unknown): value is object => Object(value) === value;
+export const canChange = (value: unknown): boolean =>
+  Object(value) === value && !(value instanceof Pid || value instanceof Atom);
 
 /**
- * Returns the arguments as a worker would get them now, for a message that leaves later.
+ * Returns the arguments as a worker would get them now, for a message that leaves later. `copyOf` would not
+ * do: it copies shared memory, refuses cycles, and shares the instances of classes.
  * @param moves - whether the buffers that `transfer` has marked move into the copy, and later to the worker
  * @throws EncodeError if an argument cannot be sent
  */
@@ -242,14 +261,14 @@ export function snapshot(
   isolation: Isolation,
   moves = isolation === 'thread',
 ): readonly unknown[] {
-  if (!args.some(isObject)) return args;
+  if (!args.some(canChange)) return args;
   // A string cannot change, so it needs no copy.
   const objects = args.map((one) => (typeof one === 'string' ? '' : one));
   // An OS process shares no memory, but `structuredClone` would.
   const packed =
     isolation === 'process' && hasSharedMemory(objects, new Set()) ? encoded(objects) : pack(objects);
   // A mark is spent even if its buffer does not move.
-  const marked = takeTransfers(args) ?? [];
+  const marked = takeTransfers(args);
   const moved = moves ? marked : [];
   const clone = sendable(() => structuredClone({ packed, moved }, { transfer: moved }));
   const copy = (unpack(clone.packed) as unknown[]).map((one, at) => (one === '' ? args[at] : one));
@@ -302,8 +321,8 @@ function isCloneable(value: unknown, buffers: Uint8Array[], seen: Set<object>): 
   // Outside of handlers, an entity's state is a proxy.
   if (PRINT in value || isError(value) || types.isProxy(value)) return false;
   if (Buffer.isBuffer(value)) buffers.push(value);
-  if (ArrayBuffer.isView(value)) return value.buffer instanceof SharedArrayBuffer || isCopiedWhole(value);
   seen.add(value);
+  if (ArrayBuffer.isView(value)) return isShared(value) || isCopiedWhole(value);
   if (Array.isArray(value) || value instanceof Set) {
     for (const one of value) if (!isCloneable(one, buffers, seen)) return false;
   } else if (value instanceof Map) {
@@ -311,13 +330,13 @@ function isCloneable(value: unknown, buffers: Uint8Array[], seen: Set<object>): 
       if (!isCloneable(key, buffers, seen) || !isCloneable(one, buffers, seen)) return false;
   } else if (isPlain(value)) {
     for (const key in value) if (!isCloneable((value as never)[key], buffers, seen)) return false;
-  } else return isBuiltIn(value);
+  } else return isShared(value) || isBuiltIn(value);
   return true;
 }
 
 /** Whether `postMessage` copies an object of this class. Others would lose their data or methods. */
 function isBuiltIn(value: object): boolean {
-  return [Date, RegExp, ArrayBuffer, SharedArrayBuffer].some((type) => value.constructor === type);
+  return [Date, RegExp, ArrayBuffer].some((type) => value.constructor === type);
 }
 
 const AT = atom('at');

@@ -39,10 +39,10 @@ export interface PoolOptions<A = AnyActor> {
    */
   readonly queue?: {
     /**
-     * How many may wait. One more fails with a `LimitError`. So does a call while the copied arguments of the
-     * pool's waiting tasks take more than a quarter of the heap's limit (`--max-old-space-size`). Buffers
-     * count too, unless threads share or move them. Each pool has its own quarter, and
-     * messages to a worker's pid do not count.
+     * How many may wait. One more fails with a `LimitError`. So does a call, or a message to a worker's pid,
+     * while the copies that wait for all workers of the node take more than a quarter of the heap's limit
+     * (`--max-old-space-size`). Buffers count too, unless threads share them or `transfer()` moves them.
+     * Up to 64 KiB can always wait for each pool, and for the pids of each worker.
      * @default 100000
      */
     readonly max?: number;

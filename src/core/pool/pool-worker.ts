@@ -18,6 +18,7 @@ import type { Pid } from '../term/identifiers.ts';
 import {
   type FromWorker,
   inTrace,
+  largeBuffersIn,
   NUMBERS,
   type Packed,
   pack,
@@ -33,6 +34,7 @@ import { type Answered, StandIn, type StandInWorker, standInFor } from './stand-
 import type { Task } from './task.ts';
 import { Tickets } from './tickets.ts';
 import { takeTransfers } from './transfer.ts';
+import { WaitingCopies } from './waiting-copies.ts';
 
 export interface WorkerOwner {
   /** The actor's `setup` is done. */
@@ -82,6 +84,7 @@ export class PoolWorker implements StandInWorker {
   streams = 0;
   idleSinceMs = 0;
   readonly tickets: Tickets;
+  readonly copies: WaitingCopies;
   readonly #o: PoolWorkerOptions;
   readonly #worker: Worker;
   readonly #answers = new Map<number, Sent>();
@@ -102,6 +105,7 @@ export class PoolWorker implements StandInWorker {
     this.#o = options;
     const { isolation, memoryMb, tasksPerWorker } = options.options;
     this.tickets = new Tickets(tasksPerWorker, isolation === 'thread');
+    this.copies = new WaitingCopies(options.system, this.#snapshot);
     this.#worker = options.workers.start({
       url: options.url,
       isolation,
@@ -110,6 +114,9 @@ export class PoolWorker implements StandInWorker {
       ended: (why, error) => this.#ended(why, error),
     });
   }
+
+  /** Only the arguments of a task can be transferred. */
+  readonly #snapshot = (values: readonly unknown[]) => trySnapshot(values, this.#o.options.isolation, false);
 
   /** The name of the actor. Undefined until the module is loaded. */
   get name(): string | undefined {
@@ -145,11 +152,15 @@ export class PoolWorker implements StandInWorker {
     const process = this.actor!;
     const id = this.#lastCall + 1;
     const { method, args, trace } = task;
-    const data = pack(args);
+    const seen = new Set<object>();
+    const data = pack(args, seen);
     const call = { kind: 'call', id, process: process.number, method, data, trace } as const;
     const ticket = this.#o.options.tasksPerWorker > 1 || this.streams > 0 ? this.tickets.take() : undefined;
+    let moved = takeTransfers(args);
+    // The pool may withdraw a task with a ticket, and needs its arguments then.
+    if (task.ownsArgs && ticket === undefined) moved = [...new Set([...moved, ...largeBuffersIn(seen)])];
     try {
-      this.send(ticket === undefined ? call : { ...call, ticket }, takeTransfers(args));
+      this.send(ticket === undefined ? call : { ...call, ticket }, moved);
     } catch (error) {
       this.tickets.giveBack(ticket);
       throw error;
@@ -325,8 +336,7 @@ export class PoolWorker implements StandInWorker {
 
   #add(process: Process): void {
     this.#processes.set(process.number, process);
-    // Only the arguments of a task can be transferred.
-    process.extra.snapshot = (values) => trySnapshot(values, this.#o.options.isolation, false);
+    process.extra.snapshot = (answer) => this.#snapshot([answer])[0];
     this.#o.system.whenEnded(process, (reason) => this.#standInEnded(process, reason));
   }
 

@@ -28,6 +28,7 @@ import { messageToJson } from '../process/json-messages.ts';
 import { Pid, type Ref } from '../term/identifiers.ts';
 import { Tuple, tuple } from '../term/tuple.ts';
 import { type Packed, pack, packAnyway, type ToWorker } from './messages.ts';
+import type { Copy, WaitingCopies } from './waiting-copies.ts';
 
 /** After so many bytes of a topic, a stand-in asks whether its worker has received them. */
 const CONFIRM_BYTES = 2 ** 20;
@@ -49,6 +50,7 @@ export interface Answered {
 }
 
 export interface StandInWorker {
+  readonly copies: WaitingCopies;
   /** What a process of the worker does: the oldest request without an answer. `waiting` counts the others. */
   work(
     process: number,
@@ -83,12 +85,36 @@ export class StandIn implements Behaviour {
   /** Of a subscriber: the bytes of the values that may still wait in the worker's port. */
   #portBytes = 0;
   #dropped = 0;
+  /** By message. A copy counts until it is passed on, or for a call, until the worker has answered. */
+  readonly #copies = new Map<unknown, Copy>();
 
   constructor(process: Process, worker: StandInWorker) {
     this.#process = process;
     this.#worker = worker;
     // Exit signals must reach the process in the worker, which decides what they do.
     process.trapExit = true;
+    process.extra.keep = (message) => this.#keep(message);
+    process.system.whenEnded(process, () => {
+      for (const message of this.#copies.keys()) this.#release(message);
+    });
+  }
+
+  #keep(message: unknown): unknown {
+    const call = message instanceof PendingCall || message instanceof Cast ? message : undefined;
+    const request = message instanceof PendingCall ? message.request : message;
+    const given = call?.method === undefined ? [request] : call.args;
+    const copy = this.#worker.copies.add(call?.method, given);
+    if (copy.args === given) return message;
+    if (call?.method !== undefined) call.args = copy.args;
+    else if (message instanceof PendingCall) message.request = copy.args[0];
+    else message = copy.args[0];
+    this.#copies.set(message, copy);
+    return message;
+  }
+
+  #release(message: unknown): void {
+    this.#copies.get(message)?.release();
+    this.#copies.delete(message);
   }
 
   init(): void {}
@@ -112,11 +138,13 @@ export class StandIn implements Behaviour {
       // The sender's mistake must not end the worker, which has the tasks of others.
       this.#process.system.messages.drop(this.#process, message, error);
     }
+    if (!this.#process.extra.unanswered?.has(message as PendingCall)) this.#release(message);
     return this.#undecided;
   }
 
   /** Passes on what a subscriber gets. The port has no limit of its own. */
   takeValue(message: unknown): void {
+    this.#release(message);
     if (isNotice(message)) this.handle(message);
     else if (this.#portBytes > BUFFER_BYTES) this.#dropped += 1;
     else {
@@ -222,6 +250,7 @@ export class StandIn implements Behaviour {
     const once = (settle: () => void): void => {
       this.#answeredMs = process.system.scheduler.roughMs;
       extra.unanswered?.delete(call);
+      this.#release(call);
       if (!call.settled) settle();
     };
     const answered: Answered = {

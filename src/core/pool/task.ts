@@ -30,6 +30,8 @@ export class Task implements Answered {
   args: readonly unknown[];
   /** Stops counting that copy: see `waiting-copies.ts`. */
   releaseCopy: (() => void) | undefined = undefined;
+  /** Whether nobody else has `args`, not even middleware. Then their buffers can move to a thread. */
+  ownsArgs = false;
   /** The trace and the context of the caller. */
   readonly trace: string | undefined;
   /** Whether it may have to be stopped before it is done. */

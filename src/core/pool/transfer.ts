@@ -1,5 +1,4 @@
 import { shared } from '../copies.ts';
-import { EncodeError } from '../errors.ts';
 
 /** The buffers that are moved when a value is sent to or from a worker. */
 const lists = shared('transfers', () => new WeakMap<object, readonly ArrayBuffer[]>());
@@ -29,28 +28,19 @@ export function transfer<T extends object>(value: T, buffers: readonly ArrayBuff
   return value;
 }
 
-function ownBuffers(value: object): readonly ArrayBuffer[] {
+export function ownBuffers(value: object): readonly ArrayBuffer[] {
   if (value instanceof ArrayBuffer) return [value];
   if (!ArrayBuffer.isView(value) || !(value.buffer instanceof ArrayBuffer)) return [];
   return value.byteLength === value.buffer.byteLength ? [value.buffer] : [];
 }
 
-/**
- * Returns the buffers that `transfer` has marked in these values or their list. A mark is for one message.
- * @throws EncodeError if a buffer was moved before
- */
-export function takeTransfers(values: readonly unknown[]): ArrayBuffer[] | undefined {
-  let found: ArrayBuffer[] | undefined;
+/** Returns the buffers that `transfer` has marked in these values or their list, and spends the marks. */
+export function takeTransfers(values: readonly unknown[]): ArrayBuffer[] {
+  const found: ArrayBuffer[] = [];
   for (const value of [values, ...values]) {
-    if (typeof value !== 'object' || value === null) continue;
-    const buffers = lists.get(value);
+    const buffers = markedIn(value as object);
     if (buffers === undefined) continue;
-    lists.delete(value);
-    if (buffers.some(isMoved))
-      throw new EncodeError(
-        'the memory of this value was transferred before, so it is gone: transfer a copy',
-      );
-    found ??= [];
+    lists.delete(value as object);
     found.push(...buffers);
   }
   return found;
@@ -58,13 +48,3 @@ export function takeTransfers(values: readonly unknown[]): ArrayBuffer[] | undef
 
 /** Returns the buffers that `transfer` has marked in a value, and leaves the mark. */
 export const markedIn = (value: object): readonly ArrayBuffer[] | undefined => lists.get(value);
-
-function isMoved(buffer: ArrayBuffer): boolean {
-  if (buffer.byteLength > 0) return false;
-  try {
-    new Uint8Array(buffer);
-    return false;
-  } catch {
-    return true;
-  }
-}

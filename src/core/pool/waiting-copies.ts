@@ -1,30 +1,35 @@
 /**
- * A task that must wait gets a copy of its arguments, because its caller may change them. Many calls with the
- * same large value would so fill the memory long before `queue.max` is reached.
+ * A task or a message that waits for a worker gets a copy of its data, because its sender may change that.
+ * Many calls with the same large value would so fill the memory long before `queue.max` is reached.
  */
 import { LimitError } from '../errors.ts';
-import { sizeOf } from '../process/index.ts';
-import { type Isolation, isCopiedWhole, snapshot } from './messages.ts';
+import { type ProcessSystem, sizeOf } from '../process/index.ts';
+import { canChange, isCopiedWhole } from './messages.ts';
 import { describeCall } from './task.ts';
 import { markedIn } from './transfer.ts';
 
-/** Buffers lie outside of the heap, but count too: the heap's limit grows with the machine's memory. */
+/** For the whole node. Buffers count too, because the heap's limit grows with the machine's memory. */
 const HEAP_SHARE = 0.25;
+/** An owner with fewer bytes refuses nothing, so that one flooded pool does not stop the others. */
+const OWN_BYTES = 2 ** 16;
+
+type Values = readonly unknown[];
 
 export interface Copy {
-  readonly args: readonly unknown[];
-  /** Call this when the task waits no more. Further calls do nothing. */
+  readonly args: Values;
+  /** Call this when the copy waits no more. Further calls do nothing. */
   readonly release: () => void;
 }
 
+/** The copies of one owner: a pool's tasks, or the messages to the processes of one worker. */
 export class WaitingCopies {
   #bytes = 0;
-  readonly #maxBytes: number;
-  readonly #isolation: Isolation;
+  readonly #system: ProcessSystem;
+  readonly #copy: (values: Values) => Values;
 
-  constructor(heapBytes: number, isolation: Isolation) {
-    this.#maxBytes = HEAP_SHARE * heapBytes;
-    this.#isolation = isolation;
+  constructor(system: ProcessSystem, copy: (values: Values) => Values) {
+    this.#system = system;
+    this.#copy = copy;
   }
 
   /**
@@ -32,20 +37,23 @@ export class WaitingCopies {
    * @param isMapped - whether the task is one of `map()`, which has no limit here and does not count
    * @throws LimitError if the earlier copies take too much memory; EncodeError if an argument cannot be sent
    */
-  add(method: string, given: readonly unknown[], isMapped: boolean): Copy {
-    if (!isMapped && this.#bytes > this.#maxBytes)
+  add(method: string | undefined, given: Values, isMapped = false): Copy {
+    const { copiedBytes, heapBytes } = this.#system;
+    const isFull = copiedBytes > HEAP_SHARE * heapBytes && this.#bytes > OWN_BYTES;
+    if (isFull && !isMapped && given.some(canChange))
       throw new LimitError(
         'queue.max',
-        `${describeCall(method, given)} was refused: the queue is full (each waiting task has a copy of its arguments, and these take ${Math.round(this.#bytes / 2 ** 20)} MiB, over a quarter of the heap). Use pool.map(), give data that all tasks need to the pool's option args, or await some calls before you make more`,
+        `${method === undefined ? 'a message' : describeCall(method, given)} was refused: the queue is full (each call or message that waits for a worker has a copy of its data, and the node's copies take ${Math.round(copiedBytes / 2 ** 20)} MiB, over a quarter of the heap). Use pool.map(), give data that all tasks need to the pool's option args, or await some calls before you make more`,
       );
-    const args = snapshot(given, this.#isolation);
-    let bytes = isMapped || args === given ? 0 : sizeOfCopy(args);
-    this.#bytes += bytes;
-    const release = (): void => {
-      this.#bytes -= bytes;
-      bytes = 0;
+    const args = this.#copy(given);
+    let counted = 0;
+    const count = (bytes: number): void => {
+      this.#bytes += bytes - counted;
+      this.#system.copiedBytes += bytes - counted;
+      counted = bytes;
     };
-    return { args, release };
+    if (!isMapped && args !== given) count(sizeOfCopy(args));
+    return { args, release: () => count(0) };
   }
 }
 

@@ -204,8 +204,8 @@ class Worker implements Parent {
       snapshot: (answer) => {
         const { current, mailbox } = this.#processOf(process) ?? {};
         if (current === caller.pendingCalls && (ticket !== undefined || !mailbox?.length)) return answer;
-        copy = trySnapshot(answer, this.#isolation);
-        return copy;
+        copy = trySnapshot([answer], this.#isolation);
+        return copy[0];
       },
     };
     const to = this.#pidOf(process);

@@ -18,7 +18,7 @@ import { ImproperList } from '../term/list.ts';
 import { Tuple, tuple } from '../term/tuple.ts';
 import type { Audience } from './options.ts';
 import { type Deadline, deadlineAfter, type Remaining, remainingIn } from './overload.ts';
-import { type Caller, Cast, GEN_CALL, GEN_CAST, type PendingCall, snapshotFor } from './pending-calls.ts';
+import { type Caller, Cast, GEN_CALL, GEN_CAST, type PendingCall } from './pending-calls.ts';
 import type { Monitor, Process } from './process.ts';
 import {
   codedReply,
@@ -168,7 +168,7 @@ export class Answers {
     const { encodeLocal: copy, calls } = this.#system;
     if (copy !== undefined) calls.resolve(call, copy(value));
     else if (call.isClusterWide) calls.resolve(call, call.needsCopy ? copyOf(value) : value);
-    else calls.resolve(call, snapshotFor(call.caller, value));
+    else calls.resolve(call, call.caller.snapshot === undefined ? value : call.caller.snapshot(value));
   }
 
   answerError(call: PendingCall, error: ReplyError): void {

@@ -135,7 +135,11 @@ export class Calls {
   #dispatch(call: PendingCall, target: Target): void {
     const system = this.#system;
     if (target instanceof Process) {
-      if (!system.messages.post(target, call, call.caller.pid)) this.fail(call, 'refused', MAILBOX_FULL);
+      try {
+        if (!system.messages.postOwn(target, call, call.caller.pid)) this.fail(call, 'refused', MAILBOX_FULL);
+      } catch (error) {
+        this.pending.reject(call, ofCall(error, false));
+      }
     } else if (isRouted(target)) system.router!.dispatch(call, target);
     else if (target instanceof Global) this.#awaitName(call, target);
     else this.transmit(call, target);
@@ -246,11 +250,7 @@ export class Calls {
     const owner =
       caller instanceof Process ? caller : rejections === undefined ? runningProcess : rejections.current();
     const encode = encodeLocal === undefined || isRemote(target) ? undefined : encodeLocal;
-    if (encode === undefined && !isWide) {
-      const snapshot = target instanceof Process ? target.snapshot : undefined;
-      if (snapshot === undefined) return new PendingCall(caller, target, method, args, request, owner);
-      return new PendingCall(caller, target, method, snapshot(args), snapshot([request])[0], owner);
-    }
+    if (encode === undefined && !isWide) return new PendingCall(caller, target, method, args, request, owner);
     const copies = copiedArgs(args, isWide, encode);
     const call = new PendingCall(caller, target, method, copies, (encode ?? copyOf)(request), owner);
     call.isClusterWide = isWide;
@@ -325,10 +325,8 @@ export class Calls {
       const isWide = isGlobal || isRouted(to);
       const { encodeLocal } = system;
       const isShared = encodeLocal === undefined && !isWide;
-      const snapshot = isHere ? target.snapshot : undefined;
-      const sent = isShared ? (snapshot?.(args) ?? args) : copiedArgs(args, isWide, encodeLocal);
-      const cast = new Cast(method, sent, activeContext());
-      if (isHere) return system.messages.post(target, cast, from.pid);
+      const cast = new Cast(method, isShared ? args : copiedArgs(args, isWide, encodeLocal), activeContext());
+      if (isHere) return system.messages.postOwn(target, cast, from.pid);
       system.router!.send(target, cast);
       return true;
     }

@@ -230,7 +230,7 @@ export {
 } from './streams/index.ts';
 export { ProcessSystem } from './system.ts';
 export { Down, Exit, NodeDown, NodeMonitors, type NodeType, NodeUp } from './system-messages.ts';
-export { BUFFER_BYTES, isNotice, MISSED, PUBLISHED, sizeOf, Waiting } from './topic-delivery.ts';
+export { BUFFER_BYTES, isNotice, MISSED, PUBLISHED, Waiting } from './topic-delivery.ts';
 export { nameOfTopic } from './topics.ts';
 export type {
   Actor,
@@ -249,3 +249,4 @@ export type {
   Reply,
   TaskRun,
 } from './types.ts';
+export { sizeOf } from './value-size.ts';

@@ -18,7 +18,7 @@ import { isOfProgram } from './drain.ts';
 import { FIRST_CHECK, type LongMailboxes } from './long-mailboxes.ts';
 import type { Handover } from './name-handovers.ts';
 import type { MailboxOptions } from './options.ts';
-import { type Caller, Cast, GEN_CALL, PendingCall, snapshotFor } from './pending-calls.ts';
+import { type Caller, Cast, GEN_CALL, PendingCall } from './pending-calls.ts';
 import type { Process } from './process.ts';
 import { DRAINING, MAILBOX_FULL } from './reasons.ts';
 import { isOfCallByName } from './refs.ts';
@@ -65,8 +65,7 @@ export class Messages {
 
   #sendLocal(from: Caller, to: Process, message: unknown): boolean {
     const { encodeLocal } = this.#system;
-    const sent = encodeLocal === undefined ? snapshotFor(to, message) : encodeLocal(message);
-    return this.post(to, sent, from.pid);
+    return this.postOwn(to, encodeLocal === undefined ? message : encodeLocal(message), from.pid);
   }
 
   #sendElsewhere(from: Caller, to: Exclude<AnyDestination, Pid> | Ref, message: unknown): boolean {
@@ -231,6 +230,12 @@ export class Messages {
   }
 
   // ---- Into the mailbox ----
+
+  /** Like `post`, for a sender on this node. @throws LimitError if a stand-in has no room for its copy */
+  postOwn(process: Process, message: unknown, from: Pid): boolean {
+    const keep = process.extras?.keep;
+    return this.post(process, keep === undefined ? message : keep(message), from);
+  }
 
   /** Returns false if the mailbox is full. */
   post(process: Process, message: unknown, from: Pid | undefined): boolean {

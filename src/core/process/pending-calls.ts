@@ -27,8 +27,8 @@ export interface CallOrigin {
   callEnded(call: PendingCall, hasFailed: boolean, outcome: unknown): void;
 }
 
-/** Returns copies of values that their receiver sends to another thread later. */
-export type Snapshot = (values: readonly unknown[]) => readonly unknown[];
+/** Returns a copy of an answer that its receiver sends to another thread later. */
+export type Snapshot = (answer: unknown) => unknown;
 
 /** A process, or the code outside of all processes. */
 export interface Caller {
@@ -37,10 +37,6 @@ export interface Caller {
   pendingCalls: PendingCall | undefined;
   /** Set if the caller passes its answers on to another thread. */
   readonly snapshot?: Snapshot | undefined;
-}
-
-export function snapshotFor({ snapshot }: Caller, value: unknown): unknown {
-  return snapshot === undefined ? value : snapshot([value])[0];
 }
 
 export type CallFailure = 'exited' | 'refused' | 'unreachable';
@@ -58,9 +54,9 @@ export class PendingCall {
   /** Whether it is addressed to an entity or a global name. Its `args` are then a copy. */
   isClusterWide = false;
   readonly method: string | undefined;
-  readonly args: readonly unknown[];
+  args: readonly unknown[];
   /** The request, if `method` is undefined. */
-  readonly request: unknown;
+  request: unknown;
   /**
    * The process whose code has made this call, even if that code has called `node` and not `self`. It gets an
    * unhandled rejection of the call. Without `asyncContext`, it is unknown if the code has called `node`
@@ -163,7 +159,7 @@ recognise(PendingCall, 'PendingCall');
 
 export class Cast {
   readonly method: string;
-  readonly args: readonly unknown[];
+  args: readonly unknown[];
   /** Absent in most casts, which keeps them small. */
   declare readonly context?: CallContext;
 

@@ -194,8 +194,10 @@ class Extras {
   staysInGroups = false;
   /** Of a topic's subscriber. Takes each message in place of the mailbox. */
   intake: ((message: unknown) => void) | undefined = undefined;
-  /** Of the stand-in of a pool's worker. Copies what it gets, before the sender can change that. */
+  /** Of the stand-in of a pool's worker. Copies the answers to its calls. */
   snapshot: Snapshot | undefined = undefined;
+  /** Of a stand-in. Returns a message of this node with a copy of its data, which the sender may change. */
+  keep: ((message: unknown) => unknown) | undefined = undefined;
   streams: Set<OpenStream> | undefined = undefined;
   /** Whether this is a supervisor, so that `stop` waits for it without a time limit. */
   supervises = false;

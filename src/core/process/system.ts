@@ -123,6 +123,8 @@ export class ProcessSystem {
   readonly topics: TopicDelivery;
   /** The limit of the heap. */
   readonly heapBytes: number;
+  /** The memory of the copies that wait for the workers of all pools: see `pool/waiting-copies.ts`. */
+  copiedBytes = 0;
   readonly nodeMonitors = new NodeMonitors();
   readonly stopTime: StopTime;
   readonly failedSetups = new FailedSetups();

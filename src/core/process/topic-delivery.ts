@@ -7,14 +7,15 @@
  * drops a value on the way gives the subscriber a notice in its place.
  */
 import { queueMicrotask } from '../platform/microtasks.ts';
-import { Atom, atom } from '../term/atom.ts';
+import { atom } from '../term/atom.ts';
 import { copyAgain, copyToSend } from '../term/copy.ts';
-import { Pid } from '../term/identifiers.ts';
+import type { Pid } from '../term/identifiers.ts';
 import { Tuple, tuple } from '../term/tuple.ts';
 import { At } from './destination.ts';
 import type { Caller } from './pending-calls.ts';
 import type { Process } from './process.ts';
 import type { ProcessSystem } from './system.ts';
+import { sizeOf } from './value-size.ts';
 
 /**
  * Other nodes send values to this name. The topic is in the place of the trace, where it can be read even if
@@ -35,9 +36,6 @@ export const BUFFER_BYTES = 32 * 2 ** 20;
 /** What a value takes in a queue, which is up to twice as long as needed. */
 export const SLOT_BYTES = 16;
 const MOST_BYTES = 512 * 2 ** 20;
-/** Deeper values are not measured. An instance of a class soon leads to objects that many values share. */
-const DEPTH = 64;
-const INSTANCE_DEPTH = 4;
 
 /** A value that waits for subscriptions of this node. They share it, and copy it when they read it. */
 export class Waiting {
@@ -214,32 +212,4 @@ export class TopicDelivery {
   connectionLost(): void {
     for (const process of this.#subscribers) process.extra.intake!(tuple(MISSED, 1));
   }
-}
-
-const lengthOf = (bytes: ArrayBufferView | ArrayBuffer): number => bytes.byteLength;
-
-/**
- * Estimates the memory of a value. It looks at every part, because any of them can be the large one.
- * @param sizeOfBytes - returns the memory of binary data
- */
-export function sizeOf(value: unknown, sizeOfBytes = lengthOf, depth = DEPTH, seen?: Set<object>): number {
-  if (typeof value === 'string') return 16 + value.length;
-  if (typeof value !== 'object' || value === null || depth === 0) return 8;
-  if (ArrayBuffer.isView(value) || value instanceof ArrayBuffer) return 128 + sizeOfBytes(value);
-  if (value instanceof Pid || value instanceof Atom || seen?.has(value)) return 8;
-  seen?.add(value);
-  let parts: Iterable<unknown>;
-  if (Array.isArray(value) || value instanceof Set) parts = value;
-  else if (value instanceof Tuple) parts = value.elements;
-  else if (value instanceof Map) parts = [...value.keys(), ...value.values()];
-  else {
-    parts = value instanceof Error ? [value.stack, ...Object.values(value)] : Object.values(value);
-    if (Object.getPrototypeOf(value) !== Object.prototype) depth = Math.min(depth, INSTANCE_DEPTH);
-  }
-  let bytes = value instanceof Map || value instanceof Set ? 192 : 32;
-  for (const part of parts) {
-    if (typeof part === 'object') seen ??= new Set([value]);
-    bytes += 8 + sizeOf(part, sizeOfBytes, depth - 1, seen);
-  }
-  return bytes;
 }
