@@ -29,15 +29,17 @@ type Piece = string | RegExp;
 
 const lineBreaksIn = (text: string, end: number): number => text.slice(0, end).split('\n').length - 1;
 
-const BLOCKS = ['README.md', ...writtenPages(ROOT)].flatMap((page) => {
-  const text = readFileSync(join(ROOT, page), 'utf8');
-  return Array.from(text.matchAll(/^```(\w+)\n(.*?)\n```$/gms), ({ 1: language, 2: code, index }) => ({
+const blocksOf = (page: string, text: string) =>
+  Array.from(text.matchAll(/^```(\w+)\n(.*?)\n```$/gms), ({ 1: language, 2: code, index }) => ({
     page,
     line: lineBreaksIn(text, index) + 2,
     language,
     code: code!,
   }));
-});
+
+const BLOCKS = ['README.md', ...writtenPages(ROOT)].flatMap((page) =>
+  blocksOf(page, readFileSync(join(ROOT, page), 'utf8')),
+);
 
 /** A blank line in a block separates fragments that stand in different places of a program. */
 const fragmentsOf = ({ page, line, code: block }: Code): Code[] =>
@@ -115,8 +117,15 @@ function functionOf(code: string): string {
  *
  * If the fragment awaits, the result is a promise. Stack traces name the lines of the page.
  */
-export function runFragment(piece: Piece, names: object = {}) {
-  const { page, line, code } = find(FRAGMENTS, piece);
+export const runFragment = (piece: Piece, names: object = {}) => run(find(FRAGMENTS, piece), names);
+
+/** Like `runFragment()`, for a `js` block in a docstring of this source file. */
+export function runDocstring(file: string, piece: Piece, names: object = {}) {
+  const text = readFileSync(join(ROOT, file), 'utf8').replace(/^ *\* ?/gm, '');
+  return run(find(blocksOf(file, text), piece), names);
+}
+
+function run({ page, line, code }: Code, names: object) {
   const scope = { ...KNOWN, ...names };
   const source = `'use strict'; return (${functionOf(code)})();`;
   const place = { filename: join(ROOT, page), lineOffset: line - 1 };

@@ -1,7 +1,7 @@
 /** Runs the manual's fragments about scopes, sagas and cancellation. */
 import { expect, it } from 'vitest';
 import { entity, ReplyError } from '../../src/index.ts';
-import { bodyWith, HOUR, runFragment } from './pages.ts';
+import { bodyWith, HOUR, runDocstring, runFragment } from './pages.ts';
 import { simulate, startBody } from './simulation.ts';
 
 /** Starts a node with a task that has this body. */
@@ -84,11 +84,12 @@ it('a cancellation during the debit waits for the credit', async () => {
   };
   const credit = () => void events.push('credit');
   const { cluster, job, outcome } = await jobOf(async ({ scope, step }) => {
-    const transfer = async () => {
-      await step('debit', debit);
-      await step('credit', credit);
-    };
-    await scope('transfer', transfer, { shield: true });
+    await runDocstring('src/durable/entity/tasks/interface.ts', 'const transfer', {
+      scope,
+      step,
+      debit,
+      credit,
+    });
     await step('mail', () => void events.push('mail'));
   });
 

@@ -12,25 +12,64 @@ import type { Storage } from './storage/index.ts';
 
 /** The options of `startNode()` for entities. @inline */
 export interface DurableOptions {
-  /** The entities whose processes this node may run. Any node can call them. @default none */
+  /**
+   * The entities whose processes this node may run. Any node can call them. A starting node runs no key until
+   * the nodes that it has discovered have answered. It waits 2 seconds for an address without any sign of
+   * life.
+   * @default none
+   */
   readonly entities?: readonly AnyEntity[];
-  /** The storage backend of each entity that has none of its own, such as `local('data')`. @default none */
+  /**
+   * The storage backend of each entity that has none of its own, such as `local('data')`.
+   *
+   * Before two nodes share keys, one writes a mark into its storage, and the other must find it there. So a
+   * copy of a database does not pass for the original. A starting node takes no keys until then, and stops if
+   * it reaches only hosts with another storage. A node that has run a key, or has been ready for keys for a
+   * minute, does not stop: it refuses the other node as a host, and logs an error. If a storage is down, only
+   * its entities wait for the proof, and the node runs its other entities.
+   *
+   * A node that only calls an entity stays with the storage that it has met first, and so does an Elixir node
+   * with `Beamish.Entity`. It recognizes that storage by a stamp, which the hosts store within a second after
+   * each write, and when they stop. So it goes on if you move the folder or the database, but refuses an
+   * earlier copy, and logs an error.
+   * @default none
+   */
   readonly storage?: Storage;
   /**
-   * How many keys of entities this node runs, compared with other nodes: with 2, twice as many as a node
-   * with 1. A node that finds the others only through `local()`, `sqlite()` or `files()` takes its share only
-   * if you set this option or `discovery`, or call `connect()`:
-   * node_modules/beamish/docs/operations/processes.md.
+   * How many keys of entities this node runs, compared with other nodes: with 2, twice as many as a node with
+   * 1. A node that finds the others only through `local()`, `sqlite()` or `files()` takes its share only if
+   * you set this option or `discovery`, or call `connect()`:
+   * node_modules/beamish/docs/operations/processes.md. Do none of this in a script, because steps that
+   * outlast its drain are repeated.
    *
-   * A rebalance aborts no step, so a shard that stays busy does not move. To let it move, its runs begin no
-   * new steps for up to 15 seconds, at most once in five minutes. @default 1
+   * Keys move only inside their cluster. A rebalance aborts no step, so a shard that stays busy does not
+   * move. To let it move, its runs begin no new steps for up to 15 seconds, at most once in five minutes.
+   * @default 1
    */
   readonly entityWeight?: number;
   /**
    * Whether likely mistakes in entities fail their handler or make their task stuck, such as an HTTP request
-   * outside of a step. Restarts then do not count as crash loops. Use this only in development and in tests.
+   * or a call of a fake from `remote()` outside of a step. Restarts then do not count as crash loops. Use
+   * this only in development and in tests.
+   *
    * On a strict node, a body that catches a cancellation must test the error, by its `code` or with
    * `instanceof TaskCancelledError`. Otherwise its next step or wait outside a shield makes the run stuck.
+   * But a pool such as `p-limit` may still start its queued steps in a cancelled scope, from a line that has
+   * started a step before.
+   *
+   * A strict node also finds these mistakes:
+   *
+   * - A method writes `await task.run()` instead of `return task.run()`. The method fails, and is rolled
+   *   back.
+   * - Code, such as a timer, changes the state through a reference that has outlived its handler. The key's
+   *   next call, message, alarm or task fails.
+   * - A handler changes an object of which the state has a copy, as with `cart.total = 5` after
+   *   `self.state.cart = cart` in an earlier call. That handler fails.
+   * - A handler stores and changes an object that another key has recently stored, as with
+   *   `(self.state.cart ??= EMPTY).items.push(item)`. The handler of the second key fails.
+   * - An `upgrade` forgets a nested field, as `(old) => ({ place: { town: old.place.city } })` does if
+   *   `place` also has a `zip`. Each load of the key fails, and the stored state stays as it is.
+   *
    * @default the environment variable `BEAMISH_STRICT` (`1`, `true`, `0` or `false`), else false
    */
   readonly strict?: boolean;

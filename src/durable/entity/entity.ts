@@ -51,11 +51,13 @@ type NameOf<T> = T extends Entity<infer Name, any> ? Name : string;
  * ```
  *
  * The end of each handler stores the changes of `self.state`, and its caller gets the answer only then. A
- * handler that throws changes nothing. Arguments and replies are copies. Errors, instances of your classes,
- * and the items that a handler reads from a stream or topic, are not. A key that was only read stores no
- * state.
+ * handler that throws changes nothing. Arguments and replies are copies. Instances of your classes, even of
+ * subclasses of `Error`, and the items that a handler reads from a stream or topic, are not. A key that was
+ * only read stores no state.
  *
  * The address `Account('ada')` works like a pid: in `client`, `call`, `cast`, `send`, `monitor` and `watch`.
+ * Any string but the empty one is a key. So validate a key that comes from a URL, or anyone can create new
+ * keys.
  *
  * When a node joins or stops, processes move with their state. A move ends the process and starts a new one
  * elsewhere: its pid, links, monitors and groups do not move. It waits for deferred replies until their
@@ -71,7 +73,7 @@ type NameOf<T> = T extends Entity<infer Name, any> ? Name : string;
  * names the keys. That call may still run. This deadlock detection counts only the calls of a running
  * handler, and not those of steps, generators, or timers that an earlier handler has started. If a handler
  * awaits a call that other code has made, such as the callback of a queue, a deadlock lasts until the
- * timeout.
+ * timeout. So make the call in the handler itself, or use the outbox.
  *
  * If a handler waits for its own feed or `self.latest()`, the caller's `CallTimeoutError` names that. The
  * read then throws a `ReplyError`, at the earliest after 5 seconds. Without a timeout, as in a setup, an
@@ -107,15 +109,15 @@ export function entity<
  * });
  * ```
  *
+ * This setup also gets the state that the last process of this key has left. A saved `null` is a state, so a
+ * default value of that parameter does not replace it. Instead of the setup you can give an actor, such as a
+ * `statechart()`.
+ *
  * There is no rollback and no output gate: an error ends the process, and a crash loses what
  * `await self.save()` has not written. Without `await`, a failed save is an unhandled rejection.
  *
  * To switch to `state`, change the code and deploy. A stored object is taken over; any other form needs
  * `version` and `upgrade`. From then on, keys move only to updated nodes.
- *
- * @param setup - also gets the state that the last process of this key has left. A saved `null` is a state,
- *   so a default value of that parameter does not replace it. Instead of this function you can give an actor,
- *   such as a `statechart()`
  */
 export function entity<const Name extends string, State, Made>(
   name: Name,
@@ -137,7 +139,7 @@ export function entity<const Name extends string, A extends AnyActor>(
   actor: A,
   options?: EntityOptions & { readonly state?: never },
 ): Entity<Name, MethodsOf<A>>;
-/** The first form once more, because the compiler explains a mistake by the last one. */
+// The first form once more, because the compiler explains a mistake by the last one.
 export function entity<
   const Name extends string,
   State extends object,
@@ -196,7 +198,7 @@ export function singleton<const Name extends string, A extends AnyActor>(
   actor: A,
   options?: EntityOptions & { readonly state?: never },
 ): Singleton<Name, MethodsOf<A>>;
-/** The first form once more, because the compiler explains a mistake by the last one. */
+// The first form once more, because the compiler explains a mistake by the last one.
 export function singleton<const Name extends string, State extends object, Made>(
   name: Name,
   options: OptionsFirst & StateOptions<State>,

@@ -68,8 +68,9 @@ export interface Limiter extends AnyEntity {
  * `concurrency: 1` is no mutex: other steps can run between the attempts of a step, also after a crash.
  *
  * A deploy may change the numbers. `cancel()` of a task ends its wait for a permit. Only a step whose attempt
- * was interrupted still gets its turn, because its outcome is unknown.
- * If a deploy gives a step another limiter, keep the old one in `entities` until its queue is empty.
+ * was interrupted still gets its turn, because its outcome is unknown. If a deploy gives a step another
+ * limiter, keep the old one in `entities` until its queue is empty. Otherwise the steps in that queue can
+ * wait for an hour or more.
  *
  * A key that has no waiters, permits, counted starts or pause is removed from the storage after a minute.
  *

@@ -134,7 +134,8 @@ export const ENTITY_WARNINGS = {
    * The node could not renew its lease from the database in time, because its event loop did not run. Its
    * keys pause until the next renewal, and other nodes may take them over. Look for long synchronous work,
    * and move it to a worker pool. Long garbage collections, a lack of CPU and a paused OS process have the
-   * same effect.
+   * same effect. So do many steps, alarms or methods that resume together after I/O or a timer, because only
+   * their beginnings get time slices. Limit such steps with `perNode`.
    */
   LEASE_EVENT_LOOP_BLOCKED: ['warn', 'process', 'minute'],
   /**
@@ -158,8 +159,9 @@ export const ENTITY_WARNINGS = {
   /**
    * This node reaches the database, but too few of the other nodes that keep the same entities there, so it
    * gets no keys. Check the network, the cookie and the option `discovery`, and whether nodes are too busy to
-   * exchange heartbeats. After a restore, a copy or a restart, the database may also list nodes that no
-   * longer run. The line then says so, and that wait ends by itself.
+   * exchange heartbeats. Such nodes also log `LEASE_EVENT_LOOP_BLOCKED`. After a restore, a copy or a
+   * restart, the database may also list nodes that no longer run. The line then says so, and that wait ends
+   * by itself.
    */
   HOST_ISOLATED: ['warn', 'process', 'minute'],
 
@@ -174,12 +176,19 @@ export const ENTITY_WARNINGS = {
   STORAGE_UNUSABLE: ['warn', 'process', 'minute'],
   /**
    * Two nodes keep one entity in different storages, such as a database and its copy. They do not count each
-   * other as hosts, and a starting node that reaches no host of its own storage stops. Give all nodes the
-   * same storage, or give each cluster its own cookie. A relative path is a common cause, because it depends
-   * on the working directory. If you have restored a backup or replaced the storage, restart the nodes that
-   * only call its entities. On a node that stops, calls and `joined()` reject with the reason
-   * `storage_mismatch`. With `stopOnSignals`, its OS process exits with the code 1. Otherwise the program
-   * goes on without its node.
+   * other as hosts, and a starting node that reaches no host of its own storage stops. A call to a refused
+   * host times out with `has refused the host`. Give all nodes the same storage, or give each cluster its own
+   * cookie. A relative path is a common cause, because it depends on the working directory. If you have
+   * restored a backup or replaced the storage, restart the nodes that only call its entities.
+   *
+   * With one cookie, nodes on a copy of a database or folder can find production through `connect()`, an
+   * address in a stored state, or a `discovery` that reads more than the copied database. They then share its
+   * global names, or stop at their start. A lone production node that restarts beside them stops too, until
+   * you stop them.
+   *
+   * A node can stop after `startNode()` has resolved. Its calls and `joined()`, also later ones, then reject
+   * with an `ExitError` that has this message and the reason `storage_mismatch`. With `stopOnSignals`, its OS
+   * process exits with the code 1. Otherwise the program goes on without its node.
    *
    * A node that only calls entities cannot tell a moved storage from a copy that was made after the last
    * host's stop. A plain `gen_server:call` is not checked at all.
@@ -203,7 +212,15 @@ export const ENTITY_WARNINGS = {
   /**
    * Another OS process runs the same entity on the same storage on disk, and this node cannot connect to it.
    * So that no key runs twice, this node gets no keys until that process ends. Its `/ready` still answers
-   * 200, so that a rolling deploy can go on. Stop the other process, or fix the obstacle that the line names.
+   * 200, so that a rolling deploy can go on. If this process is to replace the other one, stop the other one.
+   * Otherwise end this process, or it takes the keys at the server's next restart, and the new server has to
+   * wait.
+   *
+   * To let the two join, fix the obstacle that the line names. They may differ in their cookie or their
+   * option `tls`. A script under `sudo` has another cookie, and can also create files that the server may not
+   * change. Two processes that share one folder do not join if they keep another entity in different
+   * storages, as in a restore drill, so give each its own folder.
+   *
    * A starting node also gets no keys of a storage that fails, because it cannot prove that the other hosts
    * use the same one. If both nodes are in one OS process, calls fail. Usually a dev server has then
    * evaluated `startNode()` twice, which `appNode()` prevents. If you want two nodes, connect them, or give
@@ -212,8 +229,9 @@ export const ENTITY_WARNINGS = {
   STORAGE_JOIN_FAILED: ['warn', 'node', 'minute'],
   /**
    * OS processes that share a storage on disk find each other through a list in a folder beside the data, and
-   * this node cannot read or write that list. The processes need the list to run each key only once. Check
-   * that the program may read and write the folder, and that the disk has room.
+   * this node cannot read or write that list. The processes need the list to run each key only once. A node
+   * that may not write the list gets no keys, but its `/ready` still answers 200. Check that the program may
+   * read and write the folder, and that the disk has room.
    */
   HOST_LIST_UNUSABLE: ['warn', 'node', 'hour'],
   /**

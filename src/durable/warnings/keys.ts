@@ -49,11 +49,12 @@ export const KEY_WARNINGS = {
   // ---- Code that is not a handler ----
 
   /**
-   * Code has changed the state through a reference that a handler had got, after the end of that handler.
-   * The change is undone. Write `self.commit(() => …)`, and use `self.state` inside that function. If a
-   * failed handler has started that code, let the handler wait for it, for example with
-   * `Promise.allSettled()`. A strict node and a simulation look for such a change before each handler, and
-   * other nodes only after a handler has failed. Each node also reports a write to bytes that code outside
+   * Code has changed the state through a reference that a handler had got, after the end of that handler. The
+   * change is undone. Write `self.commit(() => …)`, and use `self.state` inside that function. If a failed
+   * handler has started that code, let the handler wait for it, for example with `Promise.allSettled()`. A
+   * strict node and a simulation look for such a change before each handler, and other nodes only after a
+   * handler has failed. A strict node names the last line that used `self.state`, which may not be the faulty
+   * one, so look for kept objects near that line. Each node also reports a write to bytes that code outside
    * of handlers has read from `self.state`. They are a copy, so the write is not stored.
    */
   CHANGE_OUTSIDE_HANDLER: ['warn', 'process', 'hour'],

@@ -20,7 +20,9 @@ export const TASK_WARNINGS = {
    * A running step was aborted, and will run again, perhaps while the first attempt still runs. Its node has
    * stopped without a drain, or the drain has reached its limit. Give `stop()` a drain time that is longer
    * than your steps, or split long steps. Steps are also aborted if two nodes have run their key, if new code
-   * is loaded in development, or if their shard has a key that only newer code can read.
+   * is loaded in development, or if their shard has a key that only newer code can read. Two nodes can run a
+   * key after they have lost contact, as under overload, so look for `CONNECTION_LOST` or a `LEASE_` warning
+   * just before.
    */
   STEP_ABORTED: ['warn', 'process', 'minute'],
   /**
@@ -32,8 +34,9 @@ export const TASK_WARNINGS = {
   /**
    * The storage has runs, sends or alarms that are ten minutes overdue, and no connected node hosts their
    * entity. Most likely, a deploy has dropped or renamed the entity. Host it again until its work has ended,
-   * or copy its keys to the new name. If the work is no longer wanted, remove those keys with `beamish
-   * states`.
+   * or copy its keys to the new name. If the work is no longer wanted, remove those keys with
+   * `beamish states`. This line and the metric `beamish_entity_old_work` miss work in a custom backend, and
+   * in a storage that no other entity with keys uses. So check `beamish tasks` before you remove an entity.
    */
   WORK_WITHOUT_HOST: ['warn', 'process', 'hour'],
   /**

@@ -27,8 +27,10 @@ export interface EntityOptions<State = any> {
    *
    * While the heap stays over 80 % full, calls to keys without a process fail with `mayHaveRun: false`. Casts
    * are never refused, and Bun and Deno refuse nothing. In a burst, a node expects each key to be as large as
-   * the entity's recent ones, so hundreds of much larger states at once can exhaust the heap. A key that
-   * moves is never refused, so give all hosts enough heap for the largest key.
+   * the entity's recent ones, so hundreds of much larger states at once can exhaust the heap. So can step
+   * results of megabytes in hundreds of keys, a key of half the heap beside another heavy key, and a stored
+   * key that is too large to be decoded. Move large data into tables. A key that moves is never refused,
+   * because that could lose data, so give all hosts enough heap for the largest key.
    *
    * If a node runs over 1,000 keys of the entity, a key may stop late by a tenth of this time, up to 10 s.
    *
@@ -56,6 +58,9 @@ export interface EntityOptions<State = any> {
    * What happens during a network partition. `'run'`: each side runs all keys. `'stop'`: only a side that has
    * more than half of `members` runs keys.
    *
+   * With `'run'`, split brain ends within 10 seconds after the sides reconnect. If another node is lost
+   * meanwhile, it ends within 15 seconds of that loss.
+   *
    * With `'stop'`, a node stops its keys when it loses that majority, or freezes for 10 seconds. A restarted
    * node waits up to 11 seconds before it restores a lost quorum, unless all members are connected. Keys can
    * wait as long to move while a node is silent or the quorum is lost.
@@ -77,8 +82,12 @@ export interface EntityOptions<State = any> {
   /**
    * The schema version of the state. Raise it when the schema changes, and add `upgrade`. Older code cannot
    * read a newer state, so a draining node hands its keys to nodes with the same or newer code. If there are
-   * none, or after a crash, older nodes get upgraded keys, and calls to them fail. A key that has failed so
-   * moves to a node with newer code within seconds, if there is one.
+   * none, or after a crash, older nodes get upgraded keys, and calls to them fail. Such a key stays intact,
+   * and moves to a node with newer code within seconds, if there is one.
+   *
+   * The same holds during an upgrade of Beamish, because a new node upgrades each key that it writes. While a
+   * new node runs, no key moves back to an old one. Keep at least one new node running, because old nodes
+   * refuse the upgraded keys that they cannot read.
    * @default 1
    */
   readonly version?: number;
@@ -112,13 +121,17 @@ export interface StateOptions<State extends object, Field extends keyof State = 
   /**
    * The state of a new key: an object of plain data. It defines the type of `self.state`, and fills in the
    * top-level fields that a stored state lacks. For `[]` and `null`, give it a type: `{ items: [] } as Cart`.
-   * The state is a tree. One object in two places is an error, because a restart would make two of it, and
-   * so is a getter. A restart loads what was committed, so a deleted field stays deleted. The end of a
-   * handler replaces each object that came from outside the state by a copy, so no two keys share one.
+   * The state is a tree. One object in two places is an error, because a restart would make two of it, and so
+   * is a getter. A handler that writes `map[key] = value` to a `Map` fails too, because a restart would lose
+   * that property. A restart loads what was committed, so a deleted field stays deleted. The end of a handler
+   * replaces each object that came from outside the state by a copy, so no two keys share one.
    *
    * If the entity has stored keys, a host refuses a state that has lost a field and gained one of the same
    * type, until `upgrade` handles that rename. `startNode()` then rejects, and a hot reload keeps the old
-   * code. A default of `null` counts as any type. This check never refuses a rollback, and skips `copies()`.
+   * code. A node that starts while its storage is down loads no key, and stops when the storage shows the
+   * rename. A default of `null` or `undefined` counts as any type, as in a rename from `email: null` to
+   * `mail: ''`, unless the stored values of the old field show another type. The storage remembers each set
+   * of fields that a host has accepted, so this check never refuses a rollback. It skips `copies()`.
    *
    * Only handlers may change the state. A handler includes all code that its function awaits or starts while
    * it runs. Beamish tracks that code with `AsyncLocalStorage`. For all other code, `self.state` is a
@@ -133,8 +146,8 @@ export interface StateOptions<State extends object, Field extends keyof State = 
    * - `self.save()`, `self.alarm()` and `self.remove()` wait for the running handler, like `commit()`.
    *
    * Native functions such as `structuredClone()` refuse a proxy, so give them a copy:
-   * `await self.commit(() => self.state)`. Bytes are read as copies. Inside `commit()`, `===` does not
-   * recognize an object that was read outside, so compare ids.
+   * `await self.commit(() => self.state)`. Bytes are read as copies. Inside `commit()`, `indexOf()` finds an
+   * object that was read outside, but `===` does not, so compare ids.
    *
    * A handler gets the objects themselves. A reference that outlives it, such as `const { items } =
    * self.state`, can show changes that are rolled back, and a change through it can be lost.
@@ -171,10 +184,17 @@ export interface StateOptions<State extends object, Field extends keyof State = 
   readonly merge?: (mine: NoInfer<State>, theirs: NoInfer<State>) => NoInfer<State>;
   /**
    * Migrates a state of an older `version`. If it omits a field of `state` whose stored value is not the
-   * default, the key refuses to load, and stays intact. Other omitted fields get their defaults. A field that
-   * it makes `undefined` counts as omitted, and one that it makes `NaN` is refused. So is a new field that it
-   * makes `undefined` while it ignores an old one, as in `balance: old.credt`. With `index`, run
-   * `beamish states reindex` after you have changed a function that it calls.
+   * default, the key refuses to load, and stays intact. Other omitted fields get their defaults. With
+   * `index`, run `beamish states reindex` after you have changed a function that it calls.
+   *
+   * A field that it makes `undefined` counts as omitted, unless that is its default. So `points: old.points`
+   * gives the default to a key that is older than that field, and the typo `old.point` loses nothing. A field
+   * that it makes `NaN` is refused. So is a new field that it makes `undefined` while it ignores an old one,
+   * as in `balance: old.credt`.
+   *
+   * A nested value that it forgets is lost, so test it with a real old state. A strict node checks the nested
+   * fields that the option `state` has. That check skips arrays, maps, sets, and each nested object in which
+   * this function changes a string.
    *
    * This function does not see the rows of tables. To migrate rows, store a version in each row, or let a
    * task move the rows to a new table.

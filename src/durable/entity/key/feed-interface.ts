@@ -21,7 +21,13 @@ export interface FeedOptions {
    *
    * Without this option, a feed that is paged, or was stored with a `keep` above 1,000, drops no events. To
    * shorten such a feed, give a number. If a process opens a feed several times, the calls that give `keep`
-   * must agree, and that value also applies to the others.
+   * must agree, and that value also applies to the others. It applies only once such a call has run, so open
+   * each feed once, in the setup. This is wrong:
+   *
+   * ```js
+   * history: () => self.feed('messages', { paged: true, keep: 50 }).read(),
+   * say: (text) => self.feed('messages').push(text), // no limit until history() runs
+   * ```
    *
    * @default 1_000, except for those feeds
    */

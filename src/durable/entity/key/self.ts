@@ -156,7 +156,14 @@ export class EntitySelf<State = unknown> extends ActorSelf {
    * With `state`, it takes effect when the handler commits. The handler fails if it has started a task
    * before, or if it then adds data, saves, commits, sets an alarm or starts a task. In other code, the
    * removal waits for the running handler. To reset a key instead, assign a new `self.state`, and `clear()`
-   * its tables.
+   * its tables:
+   *
+   * ```js
+   * reset(round) {
+   *   self.state = { round };
+   *   self.table('scores').clear();
+   * },
+   * ```
    *
    * Without `state`, a later save or alarm of the same handler creates the key again. Other code stores
    * nothing after the removal, and neither does `onStop`.
@@ -185,6 +192,8 @@ export class EntitySelf<State = unknown> extends ActorSelf {
    * The new time replaces the old one of this name, even if that is overdue. Only the setup and the alarm's
    * own handler set the next alarm without cancelling the one that is due. The setup runs at each start, so
    * its `{ in }` never postpones a pending single alarm: the earlier time holds. It does replace a schedule.
+   * The setup runs even for a read, so an alarm that it sets stores a mistyped key, and creates a removed key
+   * again.
    *
    * If this method rejects, either time may hold. After downtime, an overdue alarm may fire before the first
    * call arrives. Alarms that are due together fire as fast as the storage backend can write, and calls go
@@ -201,8 +210,8 @@ export class EntitySelf<State = unknown> extends ActorSelf {
    * because a node joins or drains, and no handler of the key outlasts the drain. A crash of the process or a
    * stop loses such alarms. Without `storage`, a process that has an alarm does not stop when it is idle.
    *
-   * @param at - a date, milliseconds since 1970, or `{ in: 60_000 }` for the milliseconds from now. A
-   *   time in the past and a negative `in` are due at once.
+   * @param at - a date, milliseconds since 1970, or `{ in: 60_000 }` for the milliseconds from now. A time in
+   *   the past and a negative `in` are due at once. For a `Temporal.Instant`, pass its `epochMilliseconds`.
    *   `{ cron: '0 3 * * *', timeZone: 'Europe/Berlin' }` repeats, by default in UTC. Setting the same
    *   schedule again changes nothing, and missed times fire once. Undefined removes the alarm.
    * @param name - any string. One key can have several alarms, each with its own name. A running key has

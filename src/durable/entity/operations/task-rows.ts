@@ -79,10 +79,14 @@ export interface ListedTask {
   cancel(options?: { readonly force?: boolean | undefined }): Promise<boolean>;
   /**
    * Starts a new run with the input of this failed one, which needs the task option `keepInput`. The new run
-   * repeats all steps. A step whose outcome is unknown keeps its idempotency key, unless a later step has
-   * run, which may have undone it. All other steps get new keys. An earlier step of the same name that has
-   * succeeded also forces a new key, so name the steps of a loop after their items. With
-   * `overlap: 'replace'`, a rerun cancels an open run.
+   * repeats all steps. With `overlap: 'replace'`, a rerun cancels an open run.
+   *
+   * A step that has run out of retries, has timed out, was cancelled or was still running has an unknown
+   * outcome. It keeps its idempotency key, unless later work may have undone it: a step, a `call()`, or an
+   * `update` that has sent a message, started a run or set an alarm. All other steps get new keys. An earlier
+   * step of the same name that has succeeded also forces a new key, so name the steps of a loop after their
+   * items. A step that was refused with a `ReplyError` needs `force` only if an earlier attempt with its key
+   * has failed or was interrupted, because that attempt may have had its effect.
    *
    * Each failed run can be rerun once. If the new run fails too, you can rerun the new run. Resolves with
    * false if this run was rerun before, or if the option `overlap` skips the new run.

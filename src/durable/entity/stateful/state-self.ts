@@ -36,9 +36,13 @@ export interface SelfParts extends LimiterParts, SelfOwner {
  * casts, publishes and exit signals, which leave in order.
  *
  * An outgoing call waits only for earlier commit points, and takes along the messages, casts and exit signals
- * that its handler has queued. Published values wait for the commit. Each key has one write in flight, and
- * the next write carries all commit points so far. If a write fails, the key restarts from its stored state.
- * The calls of that write fail with `mayHaveRun: true`, or are repeated if they have idempotency keys.
+ * that its handler has queued. No rollback can recall these, so if the handler may still throw, `save()`
+ * before the call, or send after it. Published values wait for the commit, so call `save()` after publishing
+ * progress.
+ *
+ * A key can start its next call before the previous call's changes are stored. It has one write in flight,
+ * and the next write carries all commit points so far. If a write fails, the key restarts from its stored
+ * state. The calls of that write fail with `mayHaveRun: true`, or are repeated if they have idempotency keys.
  *
  * These members bypass the output gate, and are not rolled back: `spawn`, `spawnMonitor`, `link`, `unlink`,
  * `monitor`, `demonitor`, `register`, `unregister`, `groups`, `io`, `groupLeader`, `setGroupLeader`,
@@ -83,9 +87,20 @@ export class StateSelf<State extends object = object> extends EntitySelf<State> 
    * for await (const token of model.stream(prompt)) await self.commit(() => tokens.push(token));
    * ```
    *
-   * If the running handler calls it, or work that this handler has started, it is also a commit point of that
-   * handler, like `save()`. Other code waits until the running handler has ended. So if a method awaits a
-   * callback with this call in it, wrap that callback in `AsyncResource.bind()`.
+   * A generator changes the state between its items like this:
+   *
+   * ```js
+   * async *addAll(items) {
+   *   for (const item of items) {
+   *     await self.commit(() => self.state.items.push(item));
+   *     yield `added ${item}`;
+   *   }
+   * },
+   * ```
+   *
+   * If the running handler calls `commit()`, or work that this handler has started, it is also a commit point
+   * of that handler, like `save()`. Other code waits until the running handler has ended. So if a method
+   * awaits a callback with this call in it, wrap that callback in `AsyncResource.bind()`.
    *
    * @throws ExitError if the process ends first. The change may be stored then, or not
    */
@@ -143,7 +158,8 @@ export class StateSelf<State extends object = object> extends EntitySelf<State> 
   }
 
   /**
-   * Returns the table with this name: sorted rows, for data that is too large for `state`.
+   * Returns the table with this name: sorted rows, for data that is too large for `state`. A table has no
+   * SQL.
    *
    * ```ts
    * import { entity, memory, startNode } from 'beamish';
@@ -176,8 +192,9 @@ export class StateSelf<State extends object = object> extends EntitySelf<State> 
   }
 
   /**
-   * Defines a task: a durable workflow, which resumes after crashes, moves and deploys. Call this in the
-   * setup, and `start()` of the result in a handler.
+   * Defines a task: a durable workflow, which resumes after crashes, moves and deploys. Use it for workflows
+   * and background jobs that last from seconds to months. It is unrelated to Elixir's `Task`. Call this in
+   * the setup, and `start()` of the result in a handler.
    *
    * ```ts
    * import { entity, memory, startNode } from 'beamish';
@@ -198,17 +215,25 @@ export class StateSelf<State extends object = object> extends EntitySelf<State> 
    * ```
    *
    * A new process replays the body with the recorded results. So the body uses the entity only in `update`,
-   * and awaits only `step`, `call`, `sleep` and `until`. Otherwise the task is stuck. When a run ends, its
-   * arguments and the results of its steps are deleted. The option `keepInput` keeps the arguments of a
-   * failed run.
+   * and awaits only `step`, `call`, `sleep` and `until`. Otherwise the task is stuck. Each replay repeats an
+   * effect outside a step, such as `mailer.send(text)` without `await`. An outer variable or a kept reference
+   * into the state can differ in a replay, so read a field of the state in an `update` instead. Retries and
+   * restarts throw nothing into the body.
+   *
+   * When a run ends, its arguments and the results of its steps are deleted. The option `keepInput` keeps the
+   * arguments of a failed run.
    *
    * The end of the body aborts its open steps. The run waits only for steps that the body began just before
    * it returned or whose promise it never used, and for all steps after a cancellation. An async helper that
    * fails before it is awaited causes no unhandled rejection, except before Bun 1.5.
    *
+   * Steps, alarms, and the messages of SQL, outboxes and `call()` begin in short time slices between the
+   * calls of users, and go on however many users call. Entities take turns in these slices. The steps of a
+   * run for which a caller waits skip their entity's backlog.
+   *
    * **Crash loops.** When a Node.js process dies, Beamish counts a crash against each unfinished step,
-   * alarm and send from SQL that began in the minute before. The count is cleared when that work succeeds, or
-   * runs for a minute without a crash. The crash count decides how the work begins again:
+   * `call()`, alarm and send from SQL that began in the minute before. The count is cleared when that work
+   * succeeds, or runs for a minute without a crash. The crash count decides how the work begins again:
    *
    * - Two crashes: of n such steps and alarms, √n begin together. The next group follows when they have
    *   succeeded, or after a minute.

@@ -38,8 +38,9 @@ export interface RetryOptions {
   readonly maxBackoff?: number | undefined;
   /**
    * After this many milliseconds, an attempt has failed, and its `signal` is aborted. A function that ignores
-   * the signal can overlap the next attempt, and no scope waits for it. It could then book a room after a
-   * compensation has released that room, so let the service refuse an id that was released. @default Infinity
+   * the signal can overlap the next attempt, and no scope waits for it. The same holds for an attempt that
+   * goes on after its run has become stuck. Such an attempt could book a room after a compensation has
+   * released that room, so let the service refuse an id that was released. @default Infinity
    */
   readonly timeout?: number | undefined;
   /**
@@ -60,13 +61,18 @@ export interface TaskOptions extends RetryOptions {
    * - `'queue'`: the runs begin in order. A process holds the waiting ones in memory. With 10,000 of them,
    *   the next start throws a `LimitError`.
    * - `'replace'`: the run is cancelled, and the new one begins when it has ended. A run that still waits for
-   *   that counts as cancelled too. So a debounce never fires while new starts keep arriving.
+   *   that counts as cancelled too. So a debounce never fires while new starts keep arriving. To limit that
+   *   delay, keep the time of the first start in the state, and shorten the `sleep`.
    *
    * The default is like `'skip'`, but a `start()` with other arguments than those of the open run throws
    * `TaskBusy` too, except in the setup and in a cron alarm.
    */
   readonly overlap?: 'skip' | 'queue' | 'replace' | undefined;
-  /** How many ended runs stay for `runs()` and the tools, from 0 to 1,000. @default 10 */
+  /**
+   * How many ended runs stay for `runs()` and the tools, from 0 to 1,000. Put data that must last into the
+   * entity's state.
+   * @default 10
+   */
   readonly keep?: number | undefined;
   /**
    * Whether the history keeps the arguments of a failed run, so that the tools can show them and `rerun` it.
@@ -82,8 +88,13 @@ export interface TaskOptions extends RetryOptions {
    * resume together and block the event loop, and after 11 seconds the node loses its keys.
    *
    * A function holds its slot until it ends, even after its timeout. Calls, sleeps and pauses between retries
-   * hold none. Nor does a step that waits for a limiter: with its permit, that step takes the next slot.
-   * Waiting steps lose their order in a move or a restart. A limiter keeps it.
+   * hold none. Nor does a step that waits for a limiter: with its permit, that step takes the next slot. A
+   * compensation waits behind other jobs too. The wait for a slot or a limiter counts towards the `timeout`
+   * of a scope, but that of a shield begins anew afterwards.
+   *
+   * Waiting steps lose their order in a move or a restart, and each host reads the names of all its waiting
+   * keys from the storage once a minute. A limiter keeps the order, and needs no such reads, so use one if
+   * very many jobs wait for hours.
    * @default no limit
    */
   readonly perNode?: number | undefined;
@@ -92,7 +103,8 @@ export interface TaskOptions extends RetryOptions {
    * on every node. Otherwise they have no context, so middleware may refuse their calls. A deploy that
    * changes this affects only new runs.
    *
-   * The context is stored unencrypted until the run ends (but see `keepInput`), and the tools do not show it.
+   * The context is stored unencrypted until the run ends (but see `keepInput`), so keep tokens out of it. The
+   * tools do not show it.
    * @default false
    */
   readonly context?: boolean | undefined;
@@ -139,18 +151,40 @@ export interface ScopeOptions {
    *
    * The error comes late while the receiver of a `call()` is down, a child is stuck, or the run is stuck for
    * another cause than a step of this scope without retries left. A step that began outside is not cancelled.
+   * While a run is stuck, all its branches and shields pause, but their timeouts keep counting, and its
+   * children keep running. Retry or cancel such a run.
+   *
+   * Prefer this option to a race with a `sleep`. After an outage, the `sleep` can win against a scope that
+   * was due first, if that scope must still cancel the loser of its own race.
    * @default Infinity
    */
   readonly timeout?: number | undefined;
   /**
    * Whether the scope is safe from `cancel()` and from the scopes around it, which then wait for its end. Use
-   * this for cleanup. After the shield has ended, the next wait outside of it throws the cancellation.
-   * So a shield must not wait for the cleanup of a parallel branch, and a loop of only shields never ends.
+   * this for cleanup, and to keep steps together:
+   *
+   * ```js
+   * const transfer = async () => {
+   *   await step('debit', debit);
+   *   await step('credit', credit);
+   * };
+   * await scope('transfer', transfer, { shield: true });
+   * ```
+   *
+   * After the shield has ended, the next wait outside of it throws the cancellation. So a shield must not
+   * wait for the cleanup of a parallel branch: move that wait out of the shield, or give its `until` a
+   * `timeout`. A loop of only shields never ends, so give it a step or a `sleep` outside of them.
    *
    * After the error of a step, or the body's own `ReplyError`, a shield first waits for the other steps and
-   * calls of the run. The tools show that wait as `(other steps)`. The shield does not wait for the next
-   * attempt of a step with `retries: Infinity`. If other waits were open at the error, all later shields wait
-   * too, so put a step that runs until it is aborted into a scope that ends earlier. @default false
+   * calls of the run. The tools show that wait as `(other steps)`. If one of those steps uses up its retries,
+   * it throws or makes the run stuck, as its `onExhausted` says. A branch that takes 10,000 steps in a row
+   * meanwhile makes the run stuck too. The shield does not wait for the next attempt of a step with
+   * `retries: Infinity`. If other waits were open at the error, all later shields wait too, so put a step
+   * that runs until it is aborted into a scope that ends earlier.
+   *
+   * After any other error of the body, the shield does not wait, and another branch can act after the
+   * cleanup. So put a `Promise.all` into a scope.
+   * @default false
    */
   readonly shield?: boolean | undefined;
 }
@@ -170,6 +204,22 @@ export interface StepContext {
    * The same in each attempt, and another for each step and run. A rerun keeps it if the step's outcome is
    * unknown. It has under 50 ASCII characters. It depends only on the run, the step's name, and how often the
    * run has used that name.
+   *
+   * A step has only one key, so give each request its own step:
+   *
+   * ```js
+   * await step('pay seller', ({ idempotencyKey }) => bank.pay(seller, 90, idempotencyKey));
+   * await step('pay courier', ({ idempotencyKey }) => bank.pay(courier, 10, idempotencyKey));
+   * ```
+   *
+   * To change your own tables once, insert the key into a unique column in the same transaction. That works
+   * with `pg`, Kysely and Drizzle alike. A retry or a deploy can resume a stuck step weeks later, so let your
+   * own services remember the key for that long.
+   *
+   * A run, message or alarm gets its id from its arguments and its cause: a message of the outbox or from
+   * SQL, a parent's `call()`, an `update` or an alarm. So work that the restore of a backup repeats has the
+   * same keys, also after an alarm with a delay such as `{ in: HOUR }`. Parallel branches may then reach
+   * their steps in another order, so give these steps different names.
    */
   readonly idempotencyKey: string;
 }
@@ -187,8 +237,20 @@ export interface TaskContext<State> {
    * Only plain data is stored as its result. An instance of a class is not plain data, and neither is an
    * object that contains one, such as a `Decimal`. The result objects of `pg`, Kysely, Drizzle and `fetch`
    * can be such instances. Of such a result, the own fields that are plain data are stored, such as `rows`,
-   * but of those that begin with `_` only `_id`. The step is done, and any other use of the result makes the
-   * run stuck. Only `typeof`, `===` and `if` go unnoticed: they see an object that equals no other.
+   * but of those that begin with `_` only `_id`. So `rows` is missing if a column becomes an instance of a
+   * class, as an `interval` of `pg` does. Return only what you need:
+   *
+   * ```js
+   * const id = await step('find customer', async () => (await db.query(sql, [email])).rows[0].id);
+   * ```
+   *
+   * A step with such an instance as its result is done, but a use of anything except the stored fields makes
+   * the run stuck. Only `typeof`, `===` and `if` go unnoticed: they see an object that equals no other. If a
+   * later step makes that use, its function runs up to the use, and does so again on each newly started node.
+   *
+   * To free such a run, let its code read only the stored fields. Or let the step return plain data, and
+   * repeat it with `beamish tasks retry --force`. The run then stays stuck until a repeat succeeds, even if
+   * it is cancelled, unless you cancel it with `--force`.
    *
    * A `Response` with a status of 400 or more is a failed attempt, even inside an array. If the storage
    * backend refuses a result twice in a row, for example for its size, the attempt has failed.
@@ -235,7 +297,17 @@ export interface TaskContext<State> {
    *
    * A call that gives up with `onExhausted: 'throw'` first asks its receiver. If the call has committed after
    * all, it returns the result. So an `instanceof StepFailedError` means that the method has not committed,
-   * or that its child is cancelled. The error of a child is a `ReplyError`, and its method has committed.
+   * or that its child is cancelled. The error of a child is a `ReplyError`, and its method has committed. If
+   * the method starts no child, a refund is therefore safe:
+   *
+   * ```js
+   * try {
+   *   await call('deposit', Account(to), { retries: 3, onExhausted: 'throw' }).deposit(amount);
+   * } catch (error) {
+   *   await scope('undo', () => call('refund', Account(from)).deposit(amount), { shield: true });
+   *   throw error;
+   * }
+   * ```
    *
    * A run makes up to 1,000 calls at a time, fewer while messages wait for its key, and further ones wait.
    * A child that has started does not count.
@@ -253,11 +325,14 @@ export interface TaskContext<State> {
    * `beamish tasks` and the dashboard show which child a parent waits for.
    *
    * A parent replays its steps whenever a child ends after its `idleTimeout`, so raise that for many slow
-   * children. Two unrelated runs that call each other's task with `overlap: 'queue'` deadlock undetected.
+   * children, or divide them among several parents. Two unrelated runs that call each other's task with
+   * `overlap: 'queue'` deadlock undetected. Let one parent make both calls, or put the calls into a scope
+   * with a `timeout` of several minutes.
    *
    * @param options - `timeout` limits one attempt to reach the method, 20 s by default, and never a child.
    *   While the receiver is busy with other calls, the attempt goes on waiting, unless the call has its own
-   *   `timeout` and `onExhausted: 'throw'`
+   *   `timeout` and `onExhausted: 'throw'`. A receiver that answers no call counts as hung, and each timeout
+   *   then uses a retry, as for `self.outbox()`
    * @throws ReplyError if the method or the child throws one. For a child that was cancelled or removed, its
    *   code is `TaskCancelledError`. Other failures are retried, also refusals by `aroundCall`
    * @throws TaskCancelledError after `cancel()`
@@ -313,25 +388,39 @@ export interface TaskContext<State> {
   /**
    * Runs a part of the body, and returns its result. Each step, call, wait and scope that begins in the async
    * context of `run` belongs to the scope. When `run` returns, throws or times out, the scope cancels what is
-   * still open inside, and awaits that. After a return, steps that were never awaited finish first. So does
-   * the loser of a race whose winner had ended before the race began.
+   * still open inside, and awaits that. After a return, steps that were never awaited finish first, such as
+   * `void step(…)` and `step(…).catch(…)`.
    *
    * ```js
    * await scope('book', () => Promise.all([step('room', bookRoom), step('car', bookCar)]), { timeout: HOUR });
    * ```
    *
+   * The loser of a race finishes too if the winner had ended before the race began, so begin no race with a
+   * step that has ended. A step of an async function that nobody awaits, as in `forEach(async …)`, can look
+   * like a loser, and is then cancelled. Outside of a scope, a loser is retried until the body ends, and can
+   * make the run stuck.
+   *
    * A scope throws its timeout or a cancellation from outside even if `run` has swallowed it, unless `run`
    * then throws a `ReplyError` or a `StepFailedError`. If no wait was cancelled, the scope returns its
-   * result, however late. Any unexpected error that leaves `run` makes the task stuck, and cancels nothing.
+   * result, however late.
+   *
+   * Any unexpected error that leaves `run` makes the task stuck, and cancels nothing. That includes an error
+   * whose `cause` is a cancellation, so rethrow a cancellation unchanged. Until you deploy a fix, even
+   * `cancel()` cannot make the run compensate.
    *
    * A cancelled step that succeeds anyway counts as done, and so does a cancelled `call()` that the receiver
-   * has committed. A cancelled step that waits for a retry, a limiter or a slot of `perNode` makes no further
-   * attempt, unless a crash or a deploy has interrupted its last attempt. Such a step runs once more, with an
-   * aborted `signal`, and the scope waits for that, even at a paused limiter. If the body ends while scopes
-   * are open, the run cancels all steps outside of shields, and waits for them.
+   * has committed. If the receiver cannot tell the outcome of that call, the run is stuck. A cancelled step
+   * that waits for a retry, a limiter or a slot of `perNode` makes no further attempt, unless a crash or a
+   * deploy has interrupted its last attempt. Such a step runs once more, with an aborted `signal`, and the
+   * scope waits for that, even at a paused limiter. If the body ends while scopes are open, the run cancels
+   * all steps outside of shields, and waits for them.
    *
    * If a promise was created outside the scope, await it before the scope begins. The scope cannot wait for a
-   * branch that awaits such a promise. After the scope's end, that branch's steps throw, even in a shield.
+   * branch that awaits such a promise. After the scope's end, that branch's updates still run, but its steps
+   * throw, even in a shield, so its cleanup is skipped.
+   *
+   * A shared `p-queue` starts each job in the async context of the previous job, so a step can join the wrong
+   * scope. Give each scope its own queue, or use a limiter.
    *
    * The result is not stored, and need not be plain data. Step names get no prefix, and a scope may have the
    * name of a step.
@@ -395,12 +484,24 @@ export interface Task<Args extends readonly unknown[] = [], Result = unknown> {
    * that leaves cancels nothing. A repetition with the same `idempotencyKey` waits for the same run, and the
    * key ages from its end. Without a key, the result stays for ten minutes.
    *
-   * While a caller waits, the run keeps beginning steps in a drain, whose end can abort one. Use `start()`
-   * for work that outlasts a drain. A run that must move pauses, so add the drain time to a call's `timeout`.
+   * ```js
+   * const report = node.client(Report('q3'), { idempotencyKey: 'tea report', timeout: 60_000 });
+   * const text = await report.write('tea').catch(() => report.write('tea')); // one run, two waits
+   * ```
+   *
+   * While a caller waits, the run keeps beginning steps in a drain. It moves between two steps, when no other
+   * step of its shard runs. So the drain's end can abort a step if the shard has several such runs, or if
+   * there is no other node. For work that outlasts a drain, use `start()`, and let callers ask for the result
+   * later.
+   *
+   * In a drain or a rebalance, a child keeps beginning steps for a minute after its `call()`. A run with
+   * parallel branches does so until its caller has waited for ten seconds. Each then pauses until its key has
+   * moved, so add the drain time to a call's `timeout`.
    *
    * An open stream or a deferred reply of the key also keeps its runs going in a drain, but a feed or
    * `self.latest()` does not. So a step that follows another key's task through a feed or the outbox can wait
-   * until the drain's end aborts it. Wait for that task with `call()` instead.
+   * until the drain's end aborts it, and a deferred reply that waits in this way can time out. Wait for that
+   * task with `call()` instead.
    *
    * If the body calls `self.remove()` while steps, children or scopes are open, the call fails as cancelled.
    *
@@ -410,6 +511,17 @@ export interface Task<Args extends readonly unknown[] = [], Result = unknown> {
   /**
    * Resolves with the last ended runs, the oldest first: see the option `keep`. They have no arguments or
    * results.
+   *
+   * To remove a job a week after its end, even if it has failed, set an alarm when you start its task `send`,
+   * and handle the alarm like this:
+   *
+   * ```js
+   * self.onAlarm(async () => {
+   *   const hasEnded = send.status === 'done' || send.status === 'failed';
+   *   const leftMs = hasEnded ? (await send.runs()).at(-1).endedAt + WEEK - Date.now() : WEEK;
+   *   await (leftMs > 0 ? self.alarm({ in: leftMs }) : self.remove());
+   * });
+   * ```
    */
   runs(): Promise<PastRun[]>;
   /**

@@ -16,9 +16,11 @@ export interface CopyOptions {
    */
   readonly entities?: readonly string[] | undefined;
   /**
-   * The new name of the entity. `entities` must have exactly one name. Stored work keeps the old name in its
-   * addresses. So a key is not copied, and is listed in `failed`, while it has an open call, child, parent or
-   * request for a permit, or while a send to the old name is in an outbox.
+   * The new name of the entity. `entities` must have exactly one name. Sleeping tasks, alarms and messages to
+   * other entities survive the rename. But stored work keeps the old name in its addresses. So a key is not
+   * copied, and is listed in `failed`, while it has an open call, child, parent or request for a permit, or
+   * while a send to the old name is in an outbox. The copy cannot see a send that waits in another storage.
+   * That send keeps the old name, and becomes stuck, so let it arrive first.
    *
    * With `files()`, you can instead stop all nodes, rename the entity's folder in `keys`, and delete the
    * folder `alarms`, which is rebuilt. Then call each very long key once: its file name is a hash, and until

@@ -69,7 +69,8 @@ export interface States {
   /**
    * Deletes a key with its alarms, tasks, sends, feeds, tables and idempotency keys, also if it cannot be
    * read. Returns how many keys it has deleted. Unlike `self.remove()`, it tells no parent or child: cancel
-   * its tasks first, or a parent becomes stuck.
+   * its tasks first, or a parent becomes stuck. The rows of the key's tables are deleted before the promise
+   * resolves.
    *
    * @param options - `all`: `key` is the name of an entity, and all its keys are deleted
    */
@@ -78,7 +79,12 @@ export interface States {
    * Copies keys with their versions, alarms, tasks, sends, feeds, tables and idempotency keys. The source
    * stays as it is. After an interruption, call it again: it skips the keys that the target has. Until then,
    * nodes refuse to run these entities on the target. It does not reject because of single keys, so check
-   * `conflicts` and `failed`. The source's record of an entity's declared fields replaces that of the target.
+   * `conflicts` and `failed`. The copy of an entity with a failed key has not finished, so repair that key,
+   * and copy again.
+   *
+   * If nodes use the source meanwhile, the copied keys are from different moments. Such a copy shows how long
+   * a real one takes, but run no nodes on it, because its tasks may become stuck or repeat their work. The
+   * source's record of an entity's declared fields replaces that of the target.
    *
    * @throws OptionsError if the source has no state of one of the entities
    */
@@ -95,18 +101,28 @@ export interface States {
   /**
    * Writes a backup of `local()`, `sqlite()` or `files()`, which has all keys as they were at one moment.
    * Nodes may run meanwhile, even in this OS process. The backup appears whole or not at all, and is on the
-   * disk when the promise resolves. See node_modules/beamish/docs/operations/backups.md.
+   * disk when the promise resolves. Then copy it to another machine with any tool, or it is lost together
+   * with the storage's disk. If the disk is full or the storage is damaged, the promise rejects, and
+   * `beamish states backup` exits with 1. See node_modules/beamish/docs/operations/backups.md.
+   *
+   * Keys from different moments could have one account after a transfer and the other before it. `cp`,
+   * `rsync` and `tar` read each file at another moment, so their copy can lack writes. Use them only on the
+   * whole folder, while no node runs.
    *
    * A backup of `sqlite()` includes your own tables in that database. Only the user who has made a backup can
    * read it, so `chown` it before another user restores it. A storage without keys gives a backup with 0
    * keys, but an empty file or another program's database gives an error.
    *
-   * A backup of files rejects if the files keep changing for 30 seconds. In single runs on two cores, it
-   * succeeded at 250 random writes a second with 1,000 keys, at 100 with 10,000 keys, and at 2 with 100,000
-   * keys. With the same keys, it failed at 370, 290 and 30 writes a second. On Windows and on network
-   * volumes, it needs a pause of 20 ms in the saves, or of two seconds if file times have whole seconds.
-   * Choose a quiet time, or take a snapshot of the volume. With files, prefer the command
-   * `beamish states backup`, because this method shares the event loop with your calls.
+   * A backup of files copies changed files again until a whole pass finds no change, and rejects after 30
+   * seconds without such a pass. In single runs with Node.js 20 and ext4 on two busy cores, it succeeded at
+   * 250 random writes a second with 1,000 keys, at 100 with 10,000 keys, and at 2 with 100,000 keys. With the
+   * same keys, it failed at 370, 290 and 30 writes a second. It succeeded at 270 writes a second to ten of
+   * 10,000 keys.
+   *
+   * On Windows and on network volumes, a backup of files needs a pause of 20 ms in the saves, or of two
+   * seconds if file times have whole seconds. If it fails, choose a quiet time, take a snapshot of the
+   * volume, or move to SQLite or PostgreSQL. With files, prefer the command `beamish states backup`, because
+   * this method shares the event loop with your calls.
    *
    * If a backup or restore is killed, the next one on the same machine deletes its folder
    * `.beamish-partial-…`. In a new container, delete that folder yourself.
@@ -119,7 +135,8 @@ export interface States {
   backup(path: string): Promise<void>;
   /**
    * Replaces all states of `local()`, `sqlite()` or `files()` with those of a backup. Stop all nodes first.
-   * If the backup is damaged or incomplete, the promise rejects, and the storage stays as it is.
+   * If you may need the changes since the backup, make another backup before the restore. If the backup is
+   * damaged or incomplete, the promise rejects, and the storage stays as it is.
    *
    * A restore also replaces your own tables in an SQLite database. A restore is refused if it would delete
    * files that are not a storage, or tables of your own that the backup lacks. A database that SQLite cannot
@@ -130,7 +147,9 @@ export interface States {
    * another program with a killed node's pid counts as that node: delete the folder `.keys-hosts` then.
    *
    * Steps that ran at the time of the backup hold their limiters' permits for about 30 seconds after the
-   * start.
+   * start. A scope that was open then times out at the start if its deadline has passed, so its run can undo
+   * finished work, or run its fallback. Compare such runs with the outside service's records before you start
+   * the nodes.
    *
    * @param path - the file or folder that `backup` has written
    * @throws OptionsError if a host uses the storage or the backup, or if the storage is itself a backup, is
@@ -159,7 +178,8 @@ export interface States {
  *
  * - With `postgres()`, changes are refused while any node hosts the entity. A change waits 11 seconds for a
  *   host that has crashed. A host that is frozen or out of reach refuses it for 11 seconds, which outlast any
- *   lease. A node that starts during the change waits for it.
+ *   lease. After that, the host has lost its keys, as in a failover. A node that starts during the change
+ *   waits for it.
  * - With `local()`, `sqlite()` and `files()`, changes are refused while the storage lists a living host of
  *   the entity, in any container.
  * - `copies()` is read-only, and needs one of its nodes in this OS process.
@@ -168,10 +188,15 @@ export interface States {
  * `list`, `show` and the source of `copy` migrate nothing. `put`, `remove`, `reindex` and the target of
  * `copy` bring a PostgreSQL schema up to date.
  *
+ * The command line and the dashboard load all bytes of a key of `files()` or `copies()`, outside the heap, so
+ * keep keys of many megabytes in SQLite or PostgreSQL. `put`, `remove` and `copy` load a changed key's whole
+ * feeds, unless they are paged, and its tables in `files()`. So give them as much heap as a node.
+ *
  * With a custom backend:
  *
  * - A read calls `open`, which fences a running process. So `show` and `copy` follow the rules for changes.
- * - It returns whole values, and all keys of an entity at once. These must fit into the heap.
+ * - It returns whole values, and all keys of an entity at once. These must fit into the heap. That also holds
+ *   for a built-in backend that you have wrapped, so give the tools that backend without your wrapper.
  * - You must name the entities. Looking for a singleton without state may leave an empty row.
  * - Each saved value is read back, and reported if it has changed, as a `Date` does in JSON.
  * - If `open` fails for a damaged key, delete the key with the tools of your database.
