@@ -236,6 +236,17 @@ function noteOf([tag, text]) {
   return text;
 }
 
+const isRepeated = (node, overloads) =>
+  isCallable(node) && overloads.find((other) => codeOf(other) === codeOf(node)) !== node;
+
+/** The tags of an overload follow its own text. A tag that several overloads have stands with the last. */
+function paragraphsOf({ text, tags }, at, docs) {
+  const later = docs.slice(at + 1).flatMap((doc) => doc.tags.map(noteOf));
+  const notes = tags.map(noteOf).filter((note) => !later.includes(note));
+  const isListed = (note) => note.startsWith('- ');
+  return [text, notes.filter(isListed).join('\n'), ...notes.filter((note) => !isListed(note))];
+}
+
 /** The signatures and the paragraphs of one name. An overloaded function has several declarations. */
 function describe(nodes) {
   const signatures = nodes.filter(
@@ -249,10 +260,9 @@ function describe(nodes) {
     ...new Set(written.map(codeOf)),
     ...unnamed.map((node) => codeOf(node).replace('constructor', `new ${nameOf(nodes[0])}`)),
   ];
-  const docs = [...signatures, ...unnamed].map(docOf);
+  // An overload that repeats an earlier one is there for the compiler, and its comment is not for users.
+  const docs = [...signatures.filter((node) => !isRepeated(node, signatures)), ...unnamed].map(docOf);
   if (docs.every(isEmpty)) undescribed.push(`${nodes[0].parent.name?.getText() ?? ''} ${nameOf(nodes[0])}`);
-  const notes = [...new Set(docs.flatMap(({ tags }) => tags.map(noteOf)))];
-  const isListed = (note) => note.startsWith('- ');
 
   // A code block has no links, and the options stand on another page.
   const mentioned = [...written, ...unnamed]
@@ -261,9 +271,7 @@ function describe(nodes) {
     .map((symbol) => items.get(symbol));
   const options = [...new Set(mentioned)].filter((item) => item?.topic.names !== undefined);
   const paragraphs = [
-    ...new Set(docs.map(({ text }) => text)),
-    notes.filter(isListed).join('\n'),
-    ...notes.filter((note) => !isListed(note)),
+    ...new Set(docs.flatMap(paragraphsOf)),
     options.length > 0 && `See ${options.map(linkTo).join(', ')}.`,
   ].filter(Boolean);
   return { code: codes.join(codes.some((code) => code.includes('\n')) ? '\n\n' : '\n'), paragraphs };

@@ -11,6 +11,7 @@ const defaultOf = (option) =>
 
 const VARIABLES = [
   ['BEAMISH_COOKIE', defaultOf('NodeOptions.cookie')],
+  ['BEAMISH_STRICT', defaultOf('NodeOptions.strict')],
   ['BEAMISH_HOST', 'The host of a node that has no [`name`](options-nodes.md#nodeoptionsname).'],
   ['POD_IP', 'The same, if `BEAMISH_HOST` is not set.'],
   ['ERL_EPMD_PORT', defaultOf('EpmdOptions.port')],
@@ -102,15 +103,22 @@ ${table(
   ],
 )}
 
-The memory of a key counts its state, alarms, feeds, runs and outbox. Tables and the older events of large feeds count only in \`files()\`,
-\`copies()\` and custom backends. On Bun, the heap counts as 512 MB.
+The memory of a key counts its state, alarms, feeds, runs with their steps' results, queued runs and outbox. Tables and the older events of large
+feeds count only in \`files()\`, \`copies()\` and custom backends. On Bun, the heap counts as 512 MB.
 
-- A handler that would exceed the limit is rolled back. Its caller gets an \`ExitError\` whose \`cause\` is a \`LimitError\`. A handler that adds
-  nothing passes, so you can always shrink or remove a key.
-- If a step's result exceeds the limit, the run gets stuck before its next step. Deploy with a larger heap, or cancel the run.
-- Beyond the limit for results, a step's result is dropped, apart from short fields such as \`id\`. Any other use of it makes the run stuck, and only
-  \`beamish tasks retry --force\` repeats the step. In a cancelled run, that use throws the cancellation, so note what to undo before you read large
-  data. The result of a \`call()\` waits at its receiver for a larger heap.`;
+A heap of 256 MB allows a key about 70,000 small records in its state, or 40 MB of results. With such a heap or a smaller one, also set
+\`--max-semi-space-size=16\`, or Node.js spends much of its time in garbage collection once half of the heap is in use.
+
+- A handler that would exceed the limit is rolled back. Its caller, on any node, gets an \`ExitError\` whose \`cause\` is a \`LimitError\`. A handler that
+  adds nothing passes, so you can always shrink or remove a key.
+- The end of a step is always stored. If its result exceeds the limit, the run gets stuck before its next step. Deploy with a larger heap, or cancel
+  the run.
+- Beyond the limit for results, a step's result is dropped, apart from short fields such as \`id\`. The step still succeeds, but any other use of its
+  result makes the run stuck, and only \`beamish tasks retry --force\` repeats the step. The result of a \`call()\` waits at its receiver for a larger
+  heap, and a cancellation drops it in the same way.
+- In a cancelled run, the use of a dropped result throws the cancellation instead, except in a shield or the cleanup. So note what to undo before you
+  read large data, and put parallel branches into a \`scope()\`.
+- If a stored key is too large to start, its calls fail, and its data stays.`;
 
 export const metrics = `${table(
   ['Metric', 'Type', 'Description'],

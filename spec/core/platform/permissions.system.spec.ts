@@ -1,6 +1,16 @@
 /** Programs under the permission model of Node.js. */
 import { execFile } from 'node:child_process';
-import { existsSync, mkdtempSync, realpathSync, rmSync, statSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  readlinkSync,
+  realpathSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
@@ -60,6 +70,34 @@ it('local() creates its folder with narrow rights, and chooses the same kind as 
   const { output, data } = await run('local');
   expect(output).toBe('1');
   expect(statSync(join(data, 'keys')).isFile()).toBe(whyNotShared(data) === undefined);
+});
+
+it('the command in the docstring of local() runs a node', async () => {
+  const source = readFileSync(
+    new URL('../../../src/durable/storage/backends/local.ts', import.meta.url),
+    'utf8',
+  );
+  const args = /^ \* node (--permission .*)$/m.exec(source)![1]!.split(' ');
+  const cwd = mkdtempSync(join(tmpdir(), 'beamish-permissions-'));
+  onTestFinished(() => rmSync(cwd, { recursive: true }));
+  mkdirSync(join(cwd, 'data'));
+  const index = compiled('src/index');
+  writeFileSync(
+    join(cwd, 'server.mjs'),
+    `import { entity, local, startNode } from ${JSON.stringify(index)};
+    const Counter = entity('counter', { state: { n: 0 } }, (self) => ({ add: () => (self.state.n += 1) }));
+    const node = await startNode({ entities: [Counter], storage: local('data'), epmd: { port: ${await freePort()} } });
+    console.log(await node.client(Counter('a'), { timeout: 60_000 }).add());
+    await node.stop();`,
+  );
+  // In an app, the package is in `node_modules`, below the working directory.
+  const modules = join(dirname(index), '../node_modules');
+  const code = [dirname(dirname(index)), readlinkSync(modules), realpathSync(modules)];
+  const rights = code.map((path) => `--allow-fs-read=${path}`);
+  const env = { PATH: process.env.PATH, HOME: cwd, BEAMISH_COOKIE: 'permissions' };
+  expect((await promisify(execFile)(process.execPath, [...rights, ...args], { cwd, env })).stdout).toBe(
+    '1\n',
+  );
 });
 
 it('files() works where the runtime lets it sync, and otherwise refuses at the start', async () => {

@@ -67,7 +67,9 @@ export interface SaveDetails {
  *
  * Each `save` contains all feeds and idempotency keys of the key, and `keys` lists a key that has only
  * idempotency keys until they expire. The built-in backends append these; `files()` and `copies()` rewrite
- * them at the first write of each process, and when they have tripled.
+ * them at the first write of each process, and when they have tripled. Each `save` also contains the
+ * arguments of the open runs, so each step writes them again. Let a task's first step load large data
+ * instead.
  *
  * You can edit a row while its key has no process. A running process does not see the edit, and overwrites it
  * at its next save, or after a network partition or a pause. Queries with `where` read through the hosts: in

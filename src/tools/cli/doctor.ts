@@ -57,6 +57,7 @@ export const doctor: Command = {
   },
   notes: [
     'If two nodes do not connect, run this command on the machine of one of them, with the flags of that node. NODE is the other node.',
+    'It checks the names and addresses of the nodes, the cookie, the port mappers, gossip, the clocks and the connection.',
     'Without NODE, the command checks this machine and the nodes that the database lists, or whose gossip arrives here.',
     'If nodes use the database, gossip is checked only with one of its flags. A database needs the package pg.',
     'In the database, it only reads. It checks the server, the schema and the privileges, and names the nodes that have stopped renewing, have a loopback name or are unreachable.',

@@ -26,8 +26,13 @@ export const limiters: Command = {
     '  pause [NODE] LIMITER/KEY     lets no further steps begin. Running steps finish',
     '  resume [NODE] LIMITER/KEY    ends the pause, and exits with 1 if the key is not paused',
     '',
-    'Without ACTION, the command lists. After a restart or a failover, a key can be missing for a minute.',
+    'Without ACTION, the command lists:',
+    '  $ beamish limiters',
+    '  limiter     waiting  running  oldest wait  state',
+    '  mails/acme        3        2  4.2 s        active',
+    '',
     'The column running counts permits, so it includes steps that have a permit and wait for a slot of perNode.',
+    'After a restart, a move or a failover, a key can be missing for a minute, or until you call it.',
   ],
   async run(input, io) {
     const args = [...input.positionals];

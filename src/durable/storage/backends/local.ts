@@ -48,18 +48,30 @@ interface Choice {
  * official builds of Node.js have. A node logs which and why, at the level `info`. With either kind, the
  * event loop goes on while the disk writes: SQLite runs on a worker thread, except under `node --permission`
  * without `--allow-worker`. Keep the app's own tables in another database, because the thread's writes would
- * lock them, and another copy of SQLite, such as better-sqlite3, would damage the file. If the app opens the
- * folder's database anyway, use `node:sqlite` with a busy timeout.
+ * lock them, and another copy of SQLite, such as better-sqlite3, would not see the node's locks, and damage
+ * the file. If the app opens the folder's database anyway, use `node:sqlite` with a busy timeout.
  *
- * Under `node --permission`, create the folder first, and allow reading and writing it. `files()` does not
- * work in that mode, because Node.js forbids `fsync`. Backups also need `--allow-worker`. On Deno, a backup
- * or restore of SQLite needs `--allow-all`.
+ * Under `node --permission`, create the folder first. Allow the program to read its code, to use that folder,
+ * and to use the network:
+ *
+ * ```sh
+ * node --permission --allow-fs-read=. --allow-fs-write=data --allow-net --allow-worker server.mjs
+ * ```
+ *
+ * Without `--allow-worker`, backups fail. A node that may not read `~/.erlang.cookie` needs `BEAMISH_COOKIE`
+ * to connect to others. `files()` does not work under `--permission`, because Node.js forbids `fsync`. On
+ * Deno, a backup or restore of SQLite needs `--allow-all`.
  *
  * A folder keeps its kind: its entry `keys` is the database, or the folder of the files. So a folder of
  * `files()` opens as it is. To change the kind, copy the states with `beamish states copy`.
  *
  * After a power failure, the first start waits 2.5 seconds for a sign of life from the earlier processes,
- * before it runs keys.
+ * before it runs keys, because they could also be running in a sandbox with its own kernel. If the folder has
+ * files, a container waits as long for a container that was killed, and takes the keys of one that is paused
+ * for longer. With SQLite, neither happens between containers.
+ *
+ * Let a file watcher ignore the folder, or each write restarts the app. With pm2's `watch`, add
+ * `ignore_watch: ['data']`.
  *
  * If the folder is deleted or moved after its first use, calls fail and the node is not ready until it is
  * back, also if another program creates a new folder under its name.

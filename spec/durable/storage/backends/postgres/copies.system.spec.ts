@@ -8,6 +8,7 @@ import { schemaScript, VERSION } from '../../../../../src/durable/storage/backen
 import { abilitiesOf } from '../../../../../src/durable/storage/contract/abilities.ts';
 import type { Renewed } from '../../../../../src/durable/storage/contract/arbiter.ts';
 import { entity } from '../../../../../src/index.ts';
+import { schema as schemaCommand } from '../../../../../src/tools/cli/schema.ts';
 import { needs } from '../../../../support/needs.ts';
 import { history, useNodes } from '../../../../support/nodes.ts';
 import { PostgresServer } from '../../../../support/postgres.ts';
@@ -132,7 +133,8 @@ describe('copies of a database', needs('PostgreSQL'), () => {
           .poll(() => server.log, PATIENT)
           .toContain('missing replicated columns: "stamp", "delivers"');
         // The publisher's version number has arrived without its migration.
-        await query(copy, `UPDATE beamish.beamish_version SET version = 7; ${schemaScript('beamish')}`);
+        const reset = schemaCommand.notes!.find((line) => line.startsWith('  UPDATE'));
+        await query(copy, `${reset}; ${schemaScript('beamish')}`);
       }
 
       const replicated = () =>

@@ -46,7 +46,8 @@ const CHANGES = 16;
 /**
  * Keeps each state in a file. `save` resolves when the state is on the disk: it survives a crash and a power
  * failure, and a file is never half written. Several OS processes may use the same folder, on one machine or
- * on a shared volume. They join each other, and a process that cannot join takes no keys. `local()` uses this
+ * on a shared volume. They join each other, and a process that cannot join takes no keys. But two containers
+ * can run the same keys if one is paused for over 2.5 seconds while the other starts. `local()` uses this
  * backend where it cannot use SQLite.
  *
  * A key takes one file, and two folders after it was opened, so for many small states `sqlite()` needs less
@@ -56,7 +57,8 @@ const CHANGES = 16;
  * that the disk has lost, so keep backups.
  *
  * Overwritten values stay in a key's file until the key's process stops, or until the key has not written for
- * a day. `node.stop()` erases them for at most 5 seconds, and leaves the rest to the next start.
+ * a day. `node.stop()` erases them for at most 5 seconds. After the next start, the node erases the rest,
+ * once those keys have been unused for a day.
  *
  * A plain copy of a live folder can lose outbox messages, so back it up with `beamish states backup`:
  * node_modules/beamish/docs/operations/backups.md. If you replace single files by hand, delete the subfolder

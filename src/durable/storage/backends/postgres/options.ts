@@ -8,14 +8,16 @@ export interface PostgresOptions {
    *
    * A host whose cookie comes from `BEAMISH_COOKIE` or the option `cookie` stores 16 bits of a salted hash of
    * it in its row. A node that starts while such hosts run, and shares a cookie with none of them, gets no
-   * row and no keys until none has run for a minute.
+   * row and no keys until none has run for a minute. So if all production nodes go down, such a node, for
+   * example a laptop, takes the keys, and production has to wait for it.
    *
    * @default 'beamish'
    */
   readonly schema?: string | undefined;
   /**
-   * The most connections for states. Each node has up to two more, for its lease and its locks. With a
-   * `Pool`, set its `max` instead, and count up to five more. @default 10
+   * The most connections for states. Each node has up to two more, for its lease and its locks. So
+   * PostgreSQL's default `max_connections` of 100 is enough for 8 nodes. With a `Pool`, set its `max`
+   * instead, and count up to five more. @default 10
    */
   readonly poolSize?: number | undefined;
   /**
@@ -28,8 +30,8 @@ export interface PostgresOptions {
   readonly connectTimeout?: number | undefined;
   /**
    * How long a node may run its keys after it has sent a renewal of its lease, in milliseconds, from 2000 to
-   * 10000. Keys pause if a commit takes over half of it. With a longer lease, the failover after a killed
-   * node takes longer: 1.1 times the lease. @default 2000
+   * 10000. Keys pause if a commit, or the wait for a connection of PgBouncer, takes over half of it. With a
+   * longer lease, the failover after a killed node takes longer: 1.1 times the lease. @default 2000
    */
   readonly lease?: number | undefined;
 }

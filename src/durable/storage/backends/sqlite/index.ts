@@ -31,15 +31,18 @@ import { sqliteAt } from './client.ts';
  *
  * This backend runs SQLite on the main thread, so each sync blocks the event loop. In return, the app can
  * keep its own tables in the same database, through `node:sqlite`. If the app uses another library, such as
- * better-sqlite3, its commits after `node.stop()` can be lost. An app without such tables should use
+ * better-sqlite3, the two libraries do not see each other's locks. `node.stop()` then deletes the `-wal` file
+ * that the app still uses, so the app's later commits can be lost. An app without such tables should use
  * `local()`, which runs SQLite on a worker thread.
  *
  * The backend sets the pragmas `secure_delete` and `fullfsync`. On macOS, `fullfsync` makes saves slower. The
  * backend also uses `user_version` and `application_id`, unless the database has tables of the app.
  *
- * To erase stray copies of overwritten values, a node rewrites Beamish's tables once a day, in short steps
- * between the saves. So leave room for the file to double. Your own index on such a table is rebuilt in one
- * step.
+ * SQLite can leave a stray copy of an overwritten value in an unused part of a page. So a node rewrites
+ * Beamish's tables once a day, unless nothing was written. Leave room for the file to double. The rewrite
+ * works in short steps between the saves, and leaves your own tables alone. Your own index on a table of
+ * Beamish is rebuilt in one step. `node.stop()` and `beamish states remove` rewrite for up to 2 seconds, and
+ * a node does the rest after its next start.
  *
  * Saves that are made at the same time are written together. While another OS process has locked the
  * database, only calls of this backend wait, for up to 4 s. A process that freezes during a write blocks all
@@ -47,8 +50,8 @@ import { sqliteAt } from './client.ts';
  *
  * Back up a live database with `beamish states backup`: node_modules/beamish/docs/operations/backups.md.
  * **Never copy or read the database's files inside the app**, for example with `fs.cp()`. That drops SQLite's
- * locks. The node takes the locks again, but another program can damage the database in between. On macOS,
- * the node does not notice the loss.
+ * locks. The node takes the locks again, but another program that opens the database in between can damage
+ * it, lose an acknowledged write, or crash the node. On macOS, the node notices only a deleted `-wal` file.
  *
  * `node.stop()` closes the database. When nothing uses it, the file alone contains all states, and you can
  * copy it. A file of zero bytes is a new database. If the file is deleted or emptied after its first use,
