@@ -28,7 +28,6 @@ const RUN_FROM_THE_PAGE = {
   'docs/erlang-elixir/javascript.md': 'spec/elixir/guides.package.spec.ts',
   'docs/erlang-elixir/phoenix.md': 'spec/interop/phoenix-presence.spec.ts',
   'docs/app/nextjs.md': 'spec/examples/frameworks.deep.spec.ts',
-  'docs/app/sql-and-kafka.md': 'spec/examples/sql-and-kafka.package.spec.ts',
   'docs/operations/processes.md': 'spec/package/processes.package.spec.ts',
   'docs/testing/actors.md': 'spec/package/new.package.spec.ts',
 };

@@ -16,7 +16,7 @@ spec:
       labels:
         app: shop
     spec:
-      # Longer than `drain` in server.ts.
+      # Longer than `drain` in server.ts, or Kubernetes can kill running steps.
       terminationGracePeriodSeconds: 30
       containers:
         - name: shop

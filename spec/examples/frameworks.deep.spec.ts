@@ -66,6 +66,9 @@ async function expectNewCode(
 const expectNewCount = (app: WebApp, file: string, pages: readonly Page[], count: number) =>
   expectNewCode(app, file, 'count', (more) => expectCount(pages, count + more));
 
+/** The whole files that the guides link to. The path is relative to the guides' folder. */
+const SNIPPETS = '../../examples/snippets/README';
+
 /** Without a name, it logs out. */
 async function logIn(page: Page, name?: string): Promise<void> {
   if (name) page.once('dialog', (dialog) => dialog.accept(name));
@@ -229,15 +232,7 @@ describe('the guide for Next.js', needs('Chromium'), () => {
     app.edit('lib/beamish.ts', /^/, "import { Session, userOf } from '../server/session';\n");
     app.edit('lib/beamish.ts', '[Counter]', '[Counter, Session]');
     app.edit('lib/beamish.ts', 'authorize: () => true', /`(authorize: .*?)`/.exec(section)![1]!);
-    const become = `const become = (name: string) => ${/`(login\(name\).*?)`/.exec(section)![1]};`;
-    app.edit('app/page.tsx', /^export default/m, `import { login } from './login';\n${become}\n$&`);
-    app.edit('app/page.tsx', '{ value }', '{ value, error }');
-    app.edit(
-      'app/page.tsx',
-      /return (<button.*);/,
-      `if (error?.code === 'unauthorized') return <button onClick={() => become(prompt('Name') ?? '')}>Log in</button>;
-      return <>$1<button onClick={() => become('')}>Log out</button></>;`,
-    );
+    await app.save(SNIPPETS, ['Next.js']);
     await app.run('npm run build');
     const port = await app.port(3000);
     const server = app.start(`npm start -- --hostname localhost --port ${port}`);
@@ -272,9 +267,7 @@ describe('the guide for NestJS', () => {
     const app = await WebApp.create('@nestjs/cli@12', `nest new app ${options}`);
     await app.install();
     await app.save('frameworks', ['NestJS']);
-    const [, enable] = /`(app\.enable.*?)`/.exec(await app.read('frameworks', ['NestJS']))!;
-    const listen = `await app.listen(${await app.port(3000)}, 'localhost');`;
-    app.edit('src/main.ts', /await app\.listen\(.*/, `${enable};\n${listen}`);
+    await app.save(SNIPPETS, ['NestJS']);
     const host = `localhost:${await app.port(3000)}`;
     const add = async () => (await fetch(`http://${host}/counters/a`, { method: 'POST' })).text();
     const greeting = async () => (await fetch(`http://${host}/`)).text();

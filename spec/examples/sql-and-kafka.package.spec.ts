@@ -1,10 +1,13 @@
-/** Runs the code of docs/app/sql-and-kafka.md in the project of a user, with the real libraries. */
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+/** Runs the code of docs/app/sql-and-kafka.md and examples/existing-app in the project of a user, with the real libraries. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { blocksOf, compile } from '../support/guides.ts';
 import { needs } from '../support/needs.ts';
+import { keepErrorsOf } from '../support/output.ts';
 import { npmInstall, run, sharedPackage } from '../support/packed.ts';
 import { freePort } from '../support/ports.ts';
 import { PostgresServer } from '../support/postgres.ts';
@@ -13,49 +16,21 @@ import { ROOT } from '../support/suites.ts';
 const GUIDE = 'docs/app/sql-and-kafka.md';
 const FOLDER = 'docs/app/sql-and-kafka';
 const text = readFileSync(join(ROOT, GUIDE), 'utf8');
-const blocksIn = (language: string) =>
-  Array.from(text.matchAll(new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\``, 'gms')), ([, code]) => code!);
+const blocksIn = (language: string, page = text) =>
+  Array.from(page.matchAll(new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\``, 'gms')), ([, code]) => code!);
 const [TABLES, TRIGGER, BACKLOG] = blocksIn('sql');
 const [COMMANDS, CURL] = blocksIn('sh');
-const [STATEMENT, KYSELY, DRIZZLE] = blocksIn('js')[0]!.split('\n');
 
-const WITH_LIBRARIES = `
-import { sql } from 'drizzle-orm';
-import { drizzle as drizzleOf } from 'drizzle-orm/node-postgres';
-import { integer, pgTable, text } from 'drizzle-orm/pg-core';
-import { CompiledQuery, Kysely, PostgresDialect } from 'kysely';
-import { pool } from './pool.mts';
-import { db, Order } from './shop.mts';
-
-export { checkout as pg } from './checkout.mts';
-
-const shop = new Kysely<{ orders: { id: string; cents: number } }>({ dialect: new PostgresDialect({ pool }) });
-export const kysely = (id: string, cents: number) =>
-  shop.transaction().execute(async (tx) => {
-    ${STATEMENT}
-    ${KYSELY}
-    await tx.insertInto('orders').values({ id, cents }).execute();
-  });
-
-const orders = pgTable('orders', { id: text().primaryKey(), cents: integer().notNull() });
-export const drizzle = (id: string, cents: number) =>
-  drizzleOf(pool).transaction(async (tx) => {
-    ${STATEMENT}
-    ${DRIZZLE}
-    await tx.insert(orders).values({ id, cents });
-  });
-`;
-const FILES = [...blocksOf(ROOT, [GUIDE]), { file: join(FOLDER, 'libraries.mts'), code: WITH_LIBRARIES }];
-
-const OVERLAP = `
-import { once } from './once.mjs';
-import { pool } from './pool.mjs';
-
-let count = 0;
-const [step, context] = [once(async () => ++count), { idempotencyKey: 'overlap' }];
-console.log((await Promise.all([step(context), step(context)])).join());
-await pool.end();
-`;
+const EXAMPLE = join(ROOT, 'examples/existing-app');
+const example = (name: string) => readFileSync(join(EXAMPLE, name), 'utf8');
+const [TEST, SERVERS, PAYMENTS] = blocksIn('sh', example('README.md'));
+const [ANSWERS] = blocksIn('text', example('README.md'));
+const FILES = [
+  ...blocksOf(ROOT, [GUIDE]),
+  ...readdirSync(EXAMPLE)
+    .filter((name) => name.endsWith('.mts'))
+    .map((name) => ({ file: join(FOLDER, name), code: example(name) })),
+];
 
 const PROGRAM = `
 import { exec } from 'node:child_process';
@@ -64,15 +39,16 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { serve } from '@hono/node-server';
 import { startNode } from 'beamish';
-import * as libraries from './libraries.mjs';
+import { checkout as pg } from './checkout.mjs';
 import { pool } from './pool.mjs';
 import { routes } from './routes.mjs';
 import { db, Order } from './shop.mjs';
+import { checkout as drizzle } from './with-drizzle.mjs';
+import { checkout as kysely } from './with-kysely.mjs';
 
 const sh = (script, env) => promisify(exec)(script, { env: { ...process.env, ...env } }).then(({ stdout }) => stdout);
 const until = async (sql) => { while ((await pool.query(sql)).rowCount === 0) await sleep(50); };
-for (const library of ['pg', 'kysely', 'drizzle']) {
-  const checkout = libraries[library];
+for (const [library, checkout] of Object.entries({ pg, kysely, drizzle })) {
   await checkout(library, 1e10).catch(() => console.log(library, 'rolled back'));
   await checkout(library, 100);
 }
@@ -146,9 +122,8 @@ describe('the page "SQL, HTTP and Kafka"', needs('PostgreSQL'), () => {
     await expect(inProject(process.execPath, 'shop-test.mjs')).resolves.toBeDefined();
   });
 
-  it('does the work of overlapping attempts of a step once', async () => {
-    writeFileSync(join(project, FOLDER, 'overlap.mjs'), OVERLAP);
-    expect((await inProject(process.execPath, 'overlap.mjs')).stdout).toBe('1,1\n');
+  it('has an example whose tests pass against PostgreSQL', async () => {
+    expect((await inProject('sh', '-c', TEST!)).stdout).toMatch(/ pass 3$/m);
   });
 
   it('starts workflows with each library and from a trigger, answers curl, and handles a stuck send', async () => {
@@ -163,5 +138,32 @@ describe('the page "SQL, HTTP and Kafka"', needs('PostgreSQL'), () => {
       'task inbox:sql of order/42 has dropped its first send',
     ]);
     expect(await server.query('SELECT FROM beamish.entity_sends')).toEqual([]);
+  });
+
+  it('has an example whose two servers count a payment once, also after one is killed', async () => {
+    const ports = { 8080: await freePort(), 8081: await freePort() };
+    const withPorts = (script: string) => script.replace(/808[01]/g, (port) => ports[port]);
+    const servers = [];
+    for (const command of withPorts(SERVERS!).trim().split('\n')) {
+      const child = spawn('env', [...variables, ...command.split(' ')], { cwd: join(project, FOLDER) });
+      keepErrorsOf(child);
+      const ended = once(child, 'exit');
+      const kill = async () => {
+        child.kill('SIGKILL');
+        await ended;
+      };
+      onTestFinished(kill);
+      servers.push({ kill });
+      await once(child.stdout, 'data');
+    }
+    const pay = async (script: string) =>
+      (await inProject('no_proxy=*', 'sh', '-c', withPorts(script))).stdout.replace(
+        /:".*"} 409/,
+        ':"…"} 409',
+      );
+
+    expect(await pay(PAYMENTS!)).toBe(ANSWERS);
+    await servers[0].kill();
+    expect(await pay(PAYMENTS!.replace('8080', '8081'))).toBe(ANSWERS);
   });
 });

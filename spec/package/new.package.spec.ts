@@ -212,7 +212,7 @@ describe('the project of `npx beamish new my-app`', { timeout: 600_000 }, () => 
 
   describe('with the tools of the manual', () => {
     const manual = (page: string) => readFileSync(new URL(`../../docs/${page}.md`, import.meta.url), 'utf8');
-    const installation = manual('getting-started/installation');
+    const watchers = manual('getting-started/installation') + manual('../examples/new/README');
     const write = (name: string, text: string) => writeFileSync(join(app, name), text);
 
     beforeAll(async () => {
@@ -222,7 +222,7 @@ describe('the project of `npx beamish new my-app`', { timeout: 600_000 }, () => 
       cpSync(new URL('../support/tooling/cases.js', import.meta.url), join(app, 'cases.js'));
     }, 600_000);
 
-    it.each([/^npm run dev/m, /^npx nodemon.*/m].map((line) => line.exec(installation)[0]))(
+    it.each([/^npm run dev/m, /^npx nodemon.*/m].map((line) => line.exec(watchers)[0]))(
       'finishes a step that ten saves have interrupted under `%s`',
       async (command) => {
         const endless = '(console.log("charging 0"), new Promise(() => {}))';
