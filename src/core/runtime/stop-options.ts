@@ -27,7 +27,7 @@ export interface StopOptions {
    *   seconds, use `drain: 30_000`.
    *
    * The node stops as soon as all work is done. With `drain: 0`, it does not even wait for handlers. While
-   * another node is frozen, the stop takes the whole time, and up to 7 seconds more.
+   * another node is frozen, the stop takes the whole time, and up to 10 seconds more.
    *
    * An actor or stream that does not catch a `draining` error from its own call fails with the reason
    * `js_error`. Its work has begun, so its caller must not retry.
