@@ -16,6 +16,9 @@ export class CannotConnectError extends Error {
   }
 }
 
+/** Its message has a script, so it keeps its lines. */
+export class ScriptError extends Error {}
+
 export function exitCode(error: unknown): 1 | 2 | 3 {
   if (error instanceof UsageError) return 2;
   return error instanceof CannotConnectError ? 3 : 1;
@@ -34,7 +37,7 @@ export function messageOf(error: unknown): string {
 }
 
 export function errorLine(error: unknown): string {
-  const line = messageOf(error);
+  const line = error instanceof ScriptError ? error.message : messageOf(error);
   const advice =
     error instanceof CannotConnectError
       ? `${line.endsWith('.') ? '' : '.'} To find the reason, run: beamish doctor ${error.peer}`

@@ -23,7 +23,7 @@ import {
 } from '../inspect/states.ts';
 import { CLIENT_FLAGS, withClient } from './client.ts';
 import type { Command, Flag, Input, Io } from './command.ts';
-import { messageOf, UsageError } from './errors.ts';
+import { messageOf, ScriptError, UsageError } from './errors.ts';
 import { localNode } from './identify.ts';
 import { checkIntegers } from './integers.ts';
 import { print, printable, printMany, table } from './output.ts';
@@ -361,7 +361,9 @@ async function restore({ input, io, storage, saved, args: [path = ''] }: Context
   const { onDisk } = abilitiesOf(storage);
   // A mistyped folder must not look like a restore of the real one.
   const target = onDisk === undefined || existsSync(onDisk.path) ? '' : 'the new storage ';
-  await saved.restore(path);
+  await saved.restore(path).catch((error: Error) => {
+    throw abilitiesOf(storage).inspection?.backupCommands ? new ScriptError(error.message) : error;
+  });
   const keys = await countKeys(storage);
   print(input, io, { path, storage: storage.place, keys }, () => [
     `restored the backup ${printable(path)} with ${keysText(keys)} into ${target}${printable(storage.place!)}`,

@@ -12,7 +12,7 @@ import { Cart } from './cases.ts';
 import { commandsOf, newShell } from './manual.ts';
 
 const BACKUP = commandsOf('Back up PostgreSQL');
-const commandIn = ({ message }: Error): string => message.split('PGPASSWORD: ')[1]!.trim();
+const commandIn = ({ message }: Error): string => message.split('PGPASSWORD:')[1]!.trim();
 
 describe('with PostgreSQL', needs('PostgreSQL'), () => {
   let server: PostgresServer;
@@ -26,7 +26,9 @@ describe('with PostgreSQL', needs('PostgreSQL'), () => {
     await server.query(`CREATE DATABASE ${database}`);
     const url = server.urlOf(database);
     const PATH = `${server.bin}:${process.env.PATH}`;
-    const shell = await newShell({ ADMIN_URL: url, DRILL_URL: server.urlOf('drill'), PATH });
+    // A command that has lost its URL must reach no other server.
+    const PGHOST = server.folder;
+    const shell = await newShell({ ADMIN_URL: url, DRILL_URL: server.urlOf('drill'), PATH, PGHOST });
     const restoreCommands = async () => {
       const { stderr } = await shell.run(commandsOf('Restore PostgreSQL')).catch((error) => error);
       return commandIn({ message: stderr });
@@ -63,6 +65,85 @@ describe('with PostgreSQL', needs('PostgreSQL'), () => {
       .poll(() => add('ben', 500).catch(String), { timeout: 20_000 })
       .toMatch('waits for that lease to end');
     expect(await add('ada', 60_000)).toBe(2);
+  });
+
+  describe('the printed restore', () => {
+    /** The schema has `cart/ada` from its dump, and `cart/later`. */
+    async function afterBackup(database: string) {
+      const shell = await shellFor(database);
+      const saved = states(postgres(shell.url));
+      await saved.put('cart/ada', 1);
+      await shell.run(BACKUP);
+      await saved.put('cart/later', 1);
+      const commands = await shell.restoreCommands();
+      return { ...shell, saved, restore: () => shell.run(commands) };
+    }
+    const refusalFor = (node: string) => ({
+      stderr: expect.stringContaining(`these nodes run: ${node}. Stop them`),
+    });
+
+    it('has short lines, and works if they are joined', async () => {
+      const { run, saved, restoreCommands } = await afterBackup('lines');
+      const lines = (await restoreCommands()).split('\n');
+      expect(lines.filter((line) => line.length > 120)).toEqual([]);
+      await run(lines.join(' '));
+      expect(await saved.list()).toEqual(['cart/ada']);
+    });
+
+    it('refuses while a node runs, whatever the default isolation, and does not wait for a backup', async () => {
+      const { url, saved, restore } = await afterBackup('running');
+      await server.query('ALTER DATABASE running SET default_transaction_isolation = serializable');
+      const node = await (await openNodes()).start({ entities: [Cart], storage: postgres(url) });
+      await node.client(Cart('ben')).add();
+      const backup = await server.session(url);
+      await backup.query('BEGIN; LOCK beamish.beamish_version IN ACCESS SHARE MODE');
+      await expect(restore()).rejects.toMatchObject(refusalFor(node.name));
+      await backup.end();
+      expect(await node.client(Cart('ben')).add()).toBe(2);
+      await node.stop();
+      await restore();
+      expect(await saved.list()).toEqual(['cart/ada']);
+    });
+
+    // Release 0.3.0 has version 8, and version 2 has no column for the length of a lease.
+    it.each([2, 8])(
+      'finds a node whose first renewal is under way in a schema of version %i',
+      async (version) => {
+        const { url, cwd, run, restore } = await afterBackup(`starting_${version}`);
+        const golden = readFileSync(
+          new URL(`../../../golden/postgres-${version}.sql`, import.meta.url),
+          'utf8',
+        );
+        writeFileSync(join(cwd, 'old.sql'), golden.replaceAll(`golden${version}`, 'beamish'));
+        await run(`psql -X -c 'DROP SCHEMA beamish CASCADE' -f old.sql "$ADMIN_URL"`);
+        const node = await server.session(url);
+        const host = { node: 'late@host', creation: 1, entities: ['cart'] };
+        await node.query('BEGIN');
+        await node.query('SELECT beamish.renew($1)', [{ run: 'late', number: 1, after: 0, host }]);
+        const refused = expect(restore()).rejects.toMatchObject(refusalFor('late@host'));
+        await expect.poll(() => server.query('SELECT FROM pg_locks WHERE NOT granted')).toHaveLength(1);
+        await node.query('COMMIT');
+        await node.end();
+        await refused;
+      },
+    );
+
+    it.each([
+      [
+        'the row of a crashed node, renewed in the future',
+        `INSERT INTO beamish.hosts (run, node, creation, entities, number, renewed_at)
+        VALUES ('crashed', 'crashed@host', 1, '["cart"]', 1, now() + interval '1 day')`,
+      ],
+      ['no table of hosts', 'DROP TABLE beamish.hosts CASCADE'],
+      ['a table of hosts without names', 'ALTER TABLE beamish.hosts DROP node'],
+      ['no version', 'DELETE FROM beamish.beamish_version'],
+      ['nothing in it', 'DROP SCHEMA beamish CASCADE; CREATE SCHEMA beamish'],
+    ])('replaces a schema with %s', async (what, damage) => {
+      const { url, saved, restore } = await afterBackup(what.replaceAll(/\W/g, '_'));
+      await server.query(damage, [], url);
+      await restore();
+      expect(await saved.list()).toEqual(['cart/ada']);
+    });
   });
 
   it('a role without grants is told those that let it list the states', async () => {
@@ -112,7 +193,7 @@ describe('with PostgreSQL', needs('PostgreSQL'), () => {
 
   it.each([
     ['backup', BACKUP],
-    ['restore', `END $$' "$ADMIN_URL"`],
+    ['restore', 'psql --dbname="$ADMIN_URL"'],
   ])('%s fails, and prints its commands without the password', async (action, commands) => {
     const { run } = await newShell();
     const url = `${server.urlOf('postgres', 'postgres:secret')}?password=secret&sslmode=disable`;

@@ -62,7 +62,7 @@ function onDiskOf(storage: Storage, action: 'backup' | 'restore', path: string):
     'storage',
     backupCommands === undefined
       ? `${outcome}, because ${storage.place ?? 'this storage'} is not a file or folder of local(), sqlite() or files(). Use the tools of its database, or: beamish states copy`
-      : `${outcome}, because PostgreSQL has its own tools for that. ${run} this as the owner of the schema, with its password in PGPASSWORD: ${backupCommands(path)[action]}`,
+      : `${outcome}, because PostgreSQL has its own tools for that. ${run} this as the owner of the schema, with its password in PGPASSWORD:\n${backupCommands(path)[action]}`,
   );
 }
 
