@@ -92,10 +92,11 @@ it.each([
   ['sandbox of the same name', { boot: 'another' }],
   ['sandbox with its own device numbers', { boot: 'another', folder: '1 1' }],
   ['sandbox with its own locks', { boot: 'another', hasLock: true }],
-])('a host in another %s lives while it answers the knocks of all readers', async (_, changes) => {
+])('a host in another %s, whose lock is hidden, lives while it answers all knocks', async (_, changes) => {
   const now = vi.spyOn(performance, 'now');
   onTestFinished(() => now.mockRestore());
   const entry = listedAs(changes);
+  rmSync(join(entry.list.folder, `${entry.list.ids()[0]}.lock`), { force: true });
   const readers = [new HostList(path), new HostList(path)];
   const livesAt = (ms: number) => {
     now.mockReturnValue(ms);
@@ -109,10 +110,20 @@ it.each([
   expect(readdirSync(entry.list.folder)).toEqual([]);
 });
 
+it.runIf(process.platform === 'linux').each([
+  ['container', { pidNamespace: 'another' }, 'alive'],
+  ['container on a network volume', { pidNamespace: 'another', isOnNetwork: true }, 'alive'],
+  ['mount of a network volume', { folder: '1 1', isOnNetwork: true }, 'alive'],
+  ['machine', { boot: 'another', isOnNetwork: true }, 'unproven'],
+])('by its lock, a frozen host of files in another %s (%j) is %s', (_, changes, life) => {
+  const { list } = listedAs(changes);
+  expect(list.examine(list.ids())).toMatchObject([{ life }]);
+});
+
 it.runIf(process.platform === 'linux')(
   'a pid proves nothing if a permission model hides its namespace',
   () => {
-    listedAs({ pidNamespace: undefined, pid: spawnSync(process.execPath, ['-v']).pid });
+    listedAs({ pidNamespace: undefined, hasWeakLock: false, pid: spawnSync(process.execPath, ['-v']).pid });
     const list = new HostList(path);
     Object.assign(list.process, { pidNamespace: undefined });
     expect(list.examine(list.ids())).toMatchObject([{ life: 'unproven', livesByPid: false }]);

@@ -6,6 +6,7 @@ import {
   mkdtempSync,
   readdirSync,
   readFileSync,
+  readlinkSync,
   rmSync,
   statSync,
   symlinkSync,
@@ -19,6 +20,7 @@ import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { statesIn } from '../../../../../src/durable/entity/operations/states/index.ts';
 import { GRACE_MS } from '../../../../../src/durable/entity/state/index.ts';
 import { livingHosts } from '../../../../../src/durable/storage/backends/hosts/index.ts';
+import { attempt } from '../../../../../src/durable/storage/backends/hosts/life.ts';
 import {
   actor,
   entity,
@@ -440,6 +442,19 @@ describe(
       expect(await second.ask('add')).toBe('2');
       await second.kill();
       expect(await (await startProcess({}, CONTAINER)).ask('add')).toBe('3');
+    });
+
+    it('with plain files leave the keys to a container that is paused, until it ends', async () => {
+      const first = await startProcess({ backend: 'files' }, CONTAINER);
+      await first.ask('add');
+      const [{ pidNamespace }] = await livingHosts(join(data, 'keys'));
+      const isFirst = (pid: string) => attempt(() => readlinkSync(`/proc/${pid}/ns/pid`)) === pidNamespace;
+      await freeze(Number(readdirSync('/proc').find(isFirst)));
+      const second = await startProcess({ backend: 'files' }, CONTAINER);
+      // The call outlasts a knock.
+      expect(await second.ask('add', 4_000)).toMatch(/process 1 .* cannot be joined/);
+      await first.kill();
+      expect(await second.ask('add')).toBe('2');
     });
   },
 );

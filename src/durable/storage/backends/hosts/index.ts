@@ -5,7 +5,7 @@
  *
  * ```text
  * .keys-hosts/3_ID           a host, as JSON. The numbers are the order of the starts
- * .keys-hosts/3_ID.lock      with SQLite on Linux: locked while the host lives
+ * .keys-hosts/3_ID.lock      on Linux: locked while the host lives
  * .keys-hosts/3_ID.knock-X   a question from a reader. A living host answers by deleting the file
  * ```
  *
@@ -15,7 +15,8 @@
  *
  * A crash leaves the entry behind, so a reader needs proof of life (`list.ts`), and takes the best one that
  * it can get: pid and start time, then the lock, which other containers see too, and last a knock.
- * Another boot id proves nothing, so the first start after a power failure waits for a knock.
+ * Another boot id proves nothing, so the first start after a power failure waits for a knock. Only a knock
+ * takes a frozen host for dead. Both hosts then run its keys, and the storage fences the writes of one.
  *
  * A copy of the data contains the entries of the original. Each entry names the folder into which it was
  * written, so the readers of a copy delete these entries.

@@ -87,6 +87,14 @@ export function takeLock(file: string): Lock {
   }
 }
 
+/** Returns undefined if the runtime has no SQLite, or the volume has no locks that `isHeld` can see. */
+export function tryLock(file: string): Lock | undefined {
+  const lock = attempt(() => takeLock(file));
+  if (lock?.isHeld()) return lock;
+  lock?.release();
+  return undefined;
+}
+
 /** Returns undefined if this process cannot find out. */
 export function isLockHeld(file: string): boolean | undefined {
   let database: DatabaseSync | undefined;

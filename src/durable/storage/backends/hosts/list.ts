@@ -43,7 +43,13 @@ export interface Entry extends ListedNode, OsProcess {
   /** The device and inode of the list's folder. A copy of the folder has others. */
   readonly folder: string;
   readonly isOnNetwork: boolean;
+  /** Whether the host lives exactly as long as its lock is held. */
   readonly hasLock: boolean;
+  /**
+   * Whether it has a lock that can prove its life, but not its end. A network volume may hide the lock from
+   * another mount, and an app that copies its plain files drops the lock for a moment.
+   */
+  readonly hasWeakLock?: boolean | undefined;
 }
 
 const faultOfEntry = fields<Record<keyof Entry, Shape>>({
@@ -64,6 +70,7 @@ const faultOfEntry = fields<Record<keyof Entry, Shape>>({
   folder: string,
   isOnNetwork: boolean,
   hasLock: boolean,
+  hasWeakLock: optional(boolean),
 });
 
 /** `unproven`: a knock awaits its answer. The host may be dead, or use the original of this folder. */
@@ -161,18 +168,24 @@ export class HostList {
   #lifeOf(id: string, entry: Entry): Life {
     const isOnNetwork = entry.isOnNetwork || this.isOnNetwork;
     // Another boot id may be that of a reboot, or of a living sandbox with its own locks and device numbers.
-    if (!this.#isOnThisMachine(entry))
-      return !isOnNetwork && this.#lifeByLock(id, entry) === 'alive' ? 'alive' : this.#knock(id);
+    // A file server can keep the lock of a machine that has crashed.
+    if (!this.#isOnThisMachine(entry)) return isOnNetwork ? this.#knock(id) : this.#lifeFromAfar(id, entry);
     // A network volume has another identity at each mount. On a local disk, this entry has come with a copy.
-    if (entry.folder !== this.identity()) return isOnNetwork ? this.#knock(id) : 'dead';
+    if (entry.folder !== this.identity()) return isOnNetwork ? this.#lifeFromAfar(id, entry) : 'dead';
     if (this.#sharesPids(entry)) return isRunning(entry) ? 'alive' : 'dead';
     return this.#lifeByLock(id, entry) ?? this.#knock(id);
   }
 
-  /** Returns undefined if the host takes no lock, or this process cannot find out. */
-  #lifeByLock(id: string, { hasLock }: Entry): Life | undefined {
-    const isHeld = hasLock ? isLockHeld(join(this.folder, `${id}.lock`)) : undefined;
-    return isHeld === undefined ? undefined : isHeld ? 'alive' : 'dead';
+  /** For a host whose lock this process may not see. */
+  #lifeFromAfar(id: string, entry: Entry): Life {
+    return this.#lifeByLock(id, entry) === 'alive' ? 'alive' : this.#knock(id);
+  }
+
+  /** Returns undefined if the lock proves nothing. */
+  #lifeByLock(id: string, { hasLock, hasWeakLock }: Entry): Life | undefined {
+    const isHeld = hasLock || hasWeakLock ? isLockHeld(join(this.folder, `${id}.lock`)) : undefined;
+    if (isHeld) return 'alive';
+    return hasLock && isHeld === false ? 'dead' : undefined;
   }
 
   /** Knocks again after each answer, so that the host's end is noticed too. */

@@ -14,7 +14,7 @@ import { readdir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { OnDisk } from '../../contract/abilities.ts';
 import { isCode } from '../files/disk.ts';
-import { attempt, type Lock, takeLock } from './life.ts';
+import { attempt, type Lock, takeLock, tryLock } from './life.ts';
 import { type Entry, HostList, identityOf, type ListedNode } from './list.ts';
 
 /** The last host that stops removes the folder, perhaps just as another host writes into it. */
@@ -45,7 +45,6 @@ export class OwnEntry {
     if (backend === 'files') attempt(() => mkdirSync(dirname(path), { recursive: true }));
     this.list = new HostList(path);
     this.#node = node;
-    // A program with files must not load SQLite, which prints a warning.
     const usesSqlite = backend === 'sqlite' || attempt(() => statSync(path).isFile()) === true;
     this.#hasLock = usesSqlite && process.platform === 'linux' && !this.list.isOnNetwork;
     this.#enter();
@@ -90,7 +89,9 @@ export class OwnEntry {
     writeFileSync(`${file}.new`, '');
     this.#unlock();
     if (hasLock) this.#lock = takeLock(`${file}.lock`);
-    const entry: Entry = { ...this.#node, ...process, folder: this.list.identity(), isOnNetwork, hasLock };
+    else if (globalThis.process.platform === 'linux') this.#lock = tryLock(`${file}.lock`);
+    const locks = { hasLock, hasWeakLock: !hasLock && this.#lock !== undefined };
+    const entry: Entry = { ...this.#node, ...process, folder: this.list.identity(), isOnNetwork, ...locks };
     writeFileSync(`${file}.new`, JSON.stringify(entry));
     attempt(() => chmodSync(`${file}.new`, 0o644));
     renameSync(`${file}.new`, file);
@@ -112,7 +113,7 @@ export class OwnEntry {
     if (this.#isClosed) return;
     if (!this.knowsEarlier) return this.#enter();
     const isListed = stats && identityOf(stats) === this.#folderIdentity && names.includes(this.#id);
-    if (!isListed || (this.#hasLock && !this.#lock?.isHeld()) || this.failure !== undefined) this.#write();
+    if (!isListed || this.#lock?.isHeld() === false || this.failure !== undefined) this.#write();
     for (const name of names)
       if (name.startsWith(`${this.#id}.knock`)) attempt(() => rmSync(join(folder, name)));
     this.earlier = this.list.ids(names).filter((id) => isBefore(id, this.#id));
