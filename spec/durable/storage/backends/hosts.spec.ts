@@ -130,6 +130,18 @@ it.runIf(process.platform === 'linux')(
   },
 );
 
+it('no knock has the name of an answered one, which a network volume may still cache', async () => {
+  const entry = listedAs({ boot: 'another', machine: 'another', isOnNetwork: true });
+  const list = new HostList(path);
+  const knock = () => {
+    list.examine(list.ids());
+    return readdirSync(list.folder).find((name) => name.includes('.knock'));
+  };
+  const first = knock();
+  await entry.refresh();
+  expect([first, undefined]).not.toContain(knock());
+});
+
 it('an idle host writes nothing, and does not create a deleted folder again', async () => {
   const entry = enter();
   const inode = () => statSync(join(entry.list.folder, entry.list.ids()[0])).ino;

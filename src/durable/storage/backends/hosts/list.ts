@@ -91,9 +91,7 @@ export class HostList {
   readonly folder: string;
   readonly process: OsProcess = thisProcess();
   readonly isOnNetwork: boolean;
-  /** Each reader has its own knock files, or the next knock of one would hide the answer from another. */
-  readonly #knocker = randomBytes(4).toString('hex');
-  readonly #knocks = new Map<string, { readonly atMs: number; readonly life: Life }>();
+  readonly #knocks = new Map<string, { readonly name: string; readonly atMs: number; readonly life: Life }>();
 
   /** @param data - the database, or the folder `keys` */
   constructor(data: string) {
@@ -190,16 +188,19 @@ export class HostList {
 
   /** Knocks again after each answer, so that the host's end is noticed too. */
   #knock(id: string): Life {
-    const name = `${id}.knock-${this.#knocker}`;
     const nowMs = performance.now();
     const last = this.#knocks.get(id);
     const names = this.#names();
     // Another reader may have deleted our knock together with the entry. That is no answer.
     if (!names.includes(id)) return 'dead';
-    if (last !== undefined && names.includes(name)) return nowMs - last.atMs < KNOCK_MS ? last.life : 'dead';
+    if (last !== undefined && names.includes(last.name))
+      return nowMs - last.atMs < KNOCK_MS ? last.life : 'dead';
+    // With a shared name, one reader would hide the answer from another. With the name of the last knock, a
+    // mount that still caches that file fails with ENOENT, which `examine` takes for the host's end.
+    const name = `${id}.knock-${randomBytes(4).toString('hex')}`;
     writeFileSync(join(this.folder, name), '');
     const life = last === undefined ? 'unproven' : 'alive';
-    this.#knocks.set(id, { atMs: nowMs, life });
+    this.#knocks.set(id, { name, atMs: nowMs, life });
     return life;
   }
 
