@@ -143,9 +143,9 @@ export class Node {
    * or Elixir node, the function in `mfa(...)`. The arguments of the actor are an array:
    * `node.spawnOn('shop@10.0.0.5', Counter, [10])`. The promise does not wait for the actor's setup. Calls
    * wait in the mailbox until the setup is done. If the setup fails, the first call rejects with its reason.
-   * A call by a global name, or after thousands of further failed setups on that node, can get `noproc`
-   * instead, and the other node's log then has the error. The actor gets a copy of the arguments as they are
-   * at this call, also on this node.
+   * The call can get `noproc` instead if it uses a global name, or if thousands of other setups have failed
+   * on that node since. That node's log then has the error. The actor gets a copy of the arguments as they
+   * are at this call, also on this node.
    *
    * @throws NotSpawnableError if the other node refuses
    * @throws NameTakenError if another process has the `name`
@@ -589,11 +589,11 @@ export class Node {
    * be reached. Use it for backpressure, when `send()` has returned false. It has nothing to do with a drain
    * in `stop()`.
    *
-   * Any bytes from a node are a sign of life. So if a large import fills a slow link, both nodes keep their
+   * Any bytes from a node are a sign of life. So if a large transfer fills a slow link, both nodes keep their
    * keys and running steps. A frozen host also keeps its keys while its operating system still sends the
-   * import. If a host is lost meanwhile, its keys go to one side of that link. They may fail over only after
-   * the import if it delays all links between the hosts, or if the host was lost in the import's first 11
-   * seconds.
+   * data. If a host is lost meanwhile, its keys go to one side of that link. This failover may wait for the
+   * end of the transfer if the data delays all links between the hosts, or if the host was lost in the
+   * transfer's first 11 seconds.
    *
    * Still, do not let your data delay the other messages to an entity's host by over 5 seconds. Calls and
    * failovers can wait behind the data, and a host with `onPartition: 'stop'` stops its keys. If no bytes

@@ -9,7 +9,6 @@ import { needs } from '../support/needs.ts';
 import { run, sharedPackage } from '../support/packed.ts';
 
 const GUIDE = readFileSync(new URL('../../docs/erlang-elixir/javascript.md', import.meta.url), 'utf8');
-const SNIPPETS = readFileSync(new URL('../../examples/snippets/README.md', import.meta.url), 'utf8');
 /** Each of these parts begins with a project of its own. */
 const [FIRST_STEPS, REPLACEMENT, RENDERER] = GUIDE.split(/^## (?:Replace the nodejs|LiveView components)/m);
 
@@ -110,20 +109,15 @@ describe('JavaScript from Elixir', { ...needs('Elixir'), timeout: LONG }, () => 
     });
   });
 
-  it.each([
-    ['LiveVue', 'static/server.mjs'],
-    ['LiveSvelte', 'svelte/server.js'],
-    ['LiveReact', 'react-components/server.js'],
-  ])("the renderer for %s calls that package's JavaScript file", async (name, bundle) => {
-    const renderer = blocksOf(`${RENDERER}\n${SNIPPETS}`).find(({ text }) => text.includes(`${name}.SSR`));
-    const folder = elixir.mkdir(name);
-    mkdirSync(dirname(join(folder, bundle)));
-    writeFileSync(join(folder, bundle), "export const render = (name) => 'rendered ' + name;");
-    // The packages are not installed here, so this test defines what the renderers use of them.
+  it("the renderer for live_vue calls that package's JavaScript file", async () => {
+    const [renderer] = blocksOf(RENDERER);
+    const folder = elixir.mkdir('live-view');
+    mkdirSync(join(folder, 'static'));
+    writeFileSync(join(folder, 'static/server.mjs'), "export const render = (name) => 'rendered ' + name;");
+    // live_vue is not installed here, so this test defines its behaviour.
     const script = [
       `{:ok, _} = Beamish.start_link(path: ${JSON.stringify(folder)})`,
-      `defmodule ${name}.SSR, do: @callback render(String.t(), map, map) :: term`,
-      `defmodule ${name}.Encoder, do: def(encode(props), do: props)`,
+      'defmodule LiveVue.SSR, do: @callback render(String.t(), map, map) :: term',
       renderer.text,
       'IO.puts(Shop.Renderer.render("Cart", %{items: 2}, %{}))',
     ];

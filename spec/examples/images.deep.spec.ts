@@ -46,8 +46,8 @@ describe('examples/images', () => {
   });
 
   it('one changed line hashes 10,000 files on all cores instead of one, with the same result', async () => {
-    const [, allCores, oneCore] = /^-(.+)\n\+(.+)$/m.exec(read('README.md'))!;
-    expect(read('hash-files.ts')).toContain(allCores);
+    const [allCores] = /^const hasher = .*node\.pool.*$/m.exec(read('hash-files.ts'))!;
+    const oneCore = 'const hasher = node.client(Hasher, node.spawn(Hasher), { timeout: Infinity });';
     const single = join(folder, 'one-core.mts');
     writeFileSync(
       single,

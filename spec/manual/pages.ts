@@ -37,7 +37,7 @@ const blocksOf = (page: string, text: string) =>
     code: code!,
   }));
 
-const BLOCKS = ['README.md', 'examples/snippets/README.md', ...writtenPages(ROOT)].flatMap((page) =>
+const BLOCKS = ['README.md', ...writtenPages(ROOT)].flatMap((page) =>
   blocksOf(page, readFileSync(join(ROOT, page), 'utf8')),
 );
 

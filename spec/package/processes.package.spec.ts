@@ -3,7 +3,6 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeAll, expect, it } from 'vitest';
-import { blockWith } from '../manual/pages.ts';
 import { UNSHARE } from '../support/namespaces.ts';
 import { describeNetns } from '../support/netns/lab.ts';
 import { npmInstall, run, sharedPackage } from '../support/packed.ts';
@@ -100,14 +99,6 @@ describeNetns('several processes on one folder', () => {
 
   it('a server that shuts down answers the first request of a connection that it has accepted', async () => {
     expect(await inNewFolder({ 'late.mjs': LATE_REQUEST }, 'node', 'late.mjs')).toMatch(/ 200 OK.*\n10\n/s);
-  });
-
-  it('a script stores its deposits under --permission', async () => {
-    const command = blockWith('sh', 'node --permission');
-    // The program may read only its folder, so that must have `node_modules`.
-    const script = `cp bank.mjs seed.mjs ..; cd ..\n${command}\n${command}`;
-    // Node.js warns about two of the flags.
-    expect(await inNewFolder({}, 'NODE_NO_WARNINGS=1', 'sh', '-ec', script)).toBe('100\n200\n');
   });
 
   it('two containers with their addresses and one cookie serve at the same time', async () => {

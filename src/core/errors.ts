@@ -75,10 +75,10 @@ export class OptionsError extends BeamishError {
  * A value cannot be sent. Nothing of the message was sent. If the value is a result or an exit reason, the
  * other side gets the reason `encode_error`.
  *
- * Any string and number can be stored, or sent to a Beamish node or a browser: even half of a surrogate pair,
+ * Any string or number can be stored, or sent to a Beamish node or a browser, even half of a surrogate pair,
  * `-0` and `NaN`. So can a field that is `undefined` or named `__proto__`. An error of your own class reaches
- * a node as its nearest base class of JavaScript or Beamish. Instances of other classes are refused, such as
- * a `Temporal` object or a subclass of `Array`.
+ * a node as its nearest base class that JavaScript or Beamish defines. Instances of other classes are
+ * refused, such as a `Temporal` object or a subclass of `Array`.
  *
  * A method of an entity with `state` is rolled back if its result, or a deferred reply that it gives, cannot
  * be sent. That includes a value that only the calling browser or Erlang node cannot take. The items of a
@@ -212,7 +212,7 @@ export class MovedError extends BeamishError {
  * From then on, a queued call is refused at its turn if it has less left than a tenth of its timeout, or than
  * twice the late call's duration (or that of recent calls, if they have been faster for one timeout). It ends
  * after one timeout without a refusal. The calls of a sudden burst time out together, before load shedding
- * begins, and their error says how many `messages wait in its mailbox`. For callers on other nodes,
+ * begins, and their error says how many messages wait in the receiver's mailbox. For callers on other nodes,
  * `mayHaveRun` is then true. To refuse such calls sooner, set `mailbox`.
  *
  * The metric `beamish_overload_refusals_total` counts the refusals. In a burst of calls to many stopped or
@@ -235,9 +235,9 @@ export class MovedError extends BeamishError {
  *
  * Load shedding never refuses calls with `timeout: Infinity`, or calls to pool workers. It refuses calls from
  * browsers and from Elixir's `Beamish.Entity` only if their timeout is at most five minutes. A
- * `GenServer.call` through `Beamish.Entity` does not tell its timeout, so it is shed only with the default of
- * 5 seconds, and then exits with `:timeout`. Limit other calls from Erlang nodes with `mailbox`, and calls to
- * a pool with `queue`.
+ * `GenServer.call` through `Beamish.Entity` does not send its timeout along, so it is shed only with the
+ * default timeout of 5 seconds, and then exits with `:timeout`. Limit other calls from Erlang nodes with
+ * `mailbox`, and calls to a pool with `queue`.
  */
 export class CallTimeoutError extends BeamishError {
   readonly code = 'CallTimeoutError';

@@ -26,7 +26,7 @@ export interface DurableOptions {
    * copy of a database does not pass for the original. A starting node takes no keys until then, and stops if
    * it reaches only hosts with another storage. A node that has run a key, or has been ready for keys for a
    * minute, does not stop: it refuses the other node as a host, and logs an error. If a storage is down, only
-   * its entities wait for the proof, and the node runs its other entities.
+   * its entities wait for this check, and the node runs its other entities.
    *
    * A node that only calls an entity stays with the storage that it has met first, and so does an Elixir node
    * with `Beamish.Entity`. It recognizes that storage by a stamp, which the hosts store within a second after
@@ -39,8 +39,8 @@ export interface DurableOptions {
    * How many keys of entities this node runs, compared with other nodes: with 2, twice as many as a node with
    * 1. A node that finds the others only through `local()`, `sqlite()` or `files()` takes its share only if
    * you set this option or `discovery`, or call `connect()`:
-   * node_modules/beamish/docs/operations/processes.md. Do none of this in a script, because steps that
-   * outlast its drain are repeated.
+   * node_modules/beamish/docs/operations/processes.md. Do not let a script take a share, because steps that
+   * outlast the script's drain are repeated.
    *
    * Keys move only inside their cluster. A rebalance aborts no step, so a shard that stays busy does not
    * move. To let it move, its runs begin no new steps for up to 15 seconds, at most once in five minutes.
@@ -54,8 +54,8 @@ export interface DurableOptions {
    *
    * On a strict node, a body that catches a cancellation must test the error, by its `code` or with
    * `instanceof TaskCancelledError`. Otherwise its next step or wait outside a shield makes the run stuck.
-   * But a pool such as `p-limit` may still start its queued steps in a cancelled scope, from a line that has
-   * started a step before.
+   * The exception is a step from a line of code that has started a step before, so that a queue such as
+   * `p-limit` can still start its waiting steps in a cancelled scope.
    *
    * A strict node also finds these mistakes:
    *

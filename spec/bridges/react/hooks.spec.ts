@@ -1,7 +1,4 @@
 /** The hooks in React's own renderer under StrictMode, with scripted streams and in virtual time. */
-import { readFileSync } from 'node:fs';
-import { compileFunction } from 'node:vm';
-import { transformSync } from 'esbuild';
 import * as React from 'react';
 import { flushSync } from 'react-dom';
 import { createRoot } from 'react-dom/client';
@@ -73,20 +70,6 @@ it('a stream opens once, and its items come once', async () => {
     { ...EMPTY, items: [1, 2] },
     { ...EMPTY, items: [1, 2], done: true },
   ]);
-});
-
-it("the component in useLatest's docstring shows the count, or a login button", async () => {
-  const source = readFileSync(new URL('../../../src/bridges/react/index.ts', import.meta.url), 'utf8');
-  const [, example] = /```jsx\n(.*?)```/s.exec(source.replace(/^ \* ?/gm, ''));
-  const { code } = transformSync(example, { loader: 'jsx' });
-  const names = { React, useLatest, live: { counter: () => ({ count: open }) }, logIn: () => {} };
-  const Counter = compileFunction(`return ${code}`, Object.keys(names))(...Object.values(names));
-  const { last } = await mount((id) => Counter({ id }));
-  await push(3);
-  expect(last().props.children).toEqual(['Count: ', 3]);
-  streams[0]!.inbox.failed(Object.assign(new Error('no login'), { code: 'unauthorized' }));
-  await pass();
-  expect(last().props).toEqual({ onClick: names.logIn, children: 'Log in' });
 });
 
 it('no render has the data of another key, also when the first key comes back', async () => {

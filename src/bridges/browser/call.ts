@@ -36,8 +36,9 @@ export interface LiveCallOptions {
   /**
    * For an entity with `state`: gives each call a new idempotency key, and a loop at least 20 s for its
    * stream to open. Without a key, a call that may have run is never sent again, until its stream has opened
-   * as a feed, a latest value, a presence or a subscription. With a key, such a stream opens despite a lost
-   * connection, unless its method has committed a change. That repeat fails with an `ExitError`.
+   * as a feed, a latest value, a presence or a subscription. With a key, the call that opens such a stream is
+   * repeated after a lost connection. If its method has already committed a change, the repeat fails with an
+   * `ExitError`.
    *
    * Other actors refuse `retry`, so catch their `ConnectionError`, and call again if the method is safe to
    * repeat.

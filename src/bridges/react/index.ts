@@ -203,8 +203,8 @@ export function useFeed(open: OpenStream<unknown>, deps: readonly unknown[], opt
 /**
  * Reads a method that yields, and returns its `items` so far. With `reduce`, it returns a `value` instead.
  * Unmounting cancels the method. The hook does not repeat the call by itself: a lost connection gives it an
- * `error`, and so does an `<Activity>` that hides it before the end. A change of user empties it, and gives
- * it an `error` too.
+ * `error`, and so does an `<Activity>` that hides it before the end. A change of user empties the hook, and
+ * also gives it an `error`.
  *
  * ```js
  * const { items, done, error } = useStream(() => live.speaker().say(text), [text]);
@@ -236,12 +236,8 @@ export function useStream(
  * Returns the last `value` of a stream, such as that of `self.latest()`. Until one arrives, it is `first`
  * or `undefined`.
  *
- * ```jsx
- * function Counter({ id }) {
- *   const { value, error } = useLatest(() => live.counter(id).count(), [id]);
- *   if (error?.code === 'unauthorized') return <button onClick={logIn}>Log in</button>;
- *   return <p>Count: {value}</p>;
- * }
+ * ```js
+ * const { value, error } = useLatest(() => live.counter(id).count(), [id]);
  * ```
  */
 export function useLatest<Value>(

@@ -57,8 +57,8 @@ import type { Strategy, StrategyContext } from './strategy.ts';
  * If a node's own heartbeats do not return within 2 s, the node joins the multicast groups again every
  * minute. The node also joins the groups again if its heartbeats stop returning, by default for 17 s. A
  * broken socket is reopened after a random backoff from 250 ms to 10 s, or at once if the interfaces change.
- * The node checks them every 2 s. Unlike libcluster, the strategy needs no supervisor: after a crash, it
- * restarts with a backoff from half a second to a minute.
+ * The node checks the interfaces every 2 s. Unlike libcluster, the strategy needs no supervisor: after a
+ * crash, it restarts with a backoff from half a second to a minute.
  *
  * @throws OptionsError if an option has a wrong value. `startNode()` rejects with this error if `multicastIf`
  *   names an interface that does not exist

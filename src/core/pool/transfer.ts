@@ -6,7 +6,8 @@ const lists = shared('transfers', () => new WeakMap<object, readonly ArrayBuffer
 /**
  * Lets a large value move between a pool and its workers without being copied. The sender cannot use its
  * buffers any more. Works for arguments of a task, and for its result. Copy bytes from an entity's `state`
- * before you transfer them, or calls to that key fail.
+ * before you transfer them, or calls to that key fail. In a step, transfer a copy too, because all attempts
+ * share the body's variables, and a retry would find the buffer empty.
  *
  * ```ts
  * import { actor, transfer } from 'beamish';

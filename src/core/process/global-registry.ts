@@ -11,8 +11,8 @@ import type { AnyPid, GlobalName, GlobalNames } from './destination.ts';
  * The common faults are in node_modules/beamish/docs/actors/names.md. These cases can occur too:
  *
  * - Of two nodes, only the alphabetically first is a majority on its own. If that node loses power, new names
- *   and locks on the other wait for `netTickTime`, and the signals of its locks abort. That holds even if the
- *   other node learns that the first has ended, unless it does so within 11 seconds.
+ *   and locks on the other wait for `netTickTime`, and the signals of its locks abort. The other node avoids
+ *   this only if it learns within 11 seconds that the first has ended.
  * - A node that starts during a fault does not count towards a majority.
  * - If two nodes lose only each other, they keep their names and locks, but cannot call each other's names. A
  *   registration or lock that is under way then waits for 11 seconds on these two, and about 5 seconds on

@@ -47,8 +47,9 @@ export interface ClientOptions extends CallOptions {
    * for a day: see its option `idempotencyTtl`.
    *
    * A serverless function may run twice for one event, so take the key from the event, such as a webhook's
-   * id. To add a job only once, a constant such as `'add'` is enough. It also holds after `self.remove()`,
-   * whereas a check that the task's `status` is `'idle'` protects only until that removal.
+   * id. To add a job only once, a constant such as `'add'` is enough. The entity remembers that key even
+   * after `self.remove()`, whereas a check that the task's `status` is `'idle'` protects only until that
+   * removal.
    *
    * If the method has begun a generator, or has committed without a reply, as after `self.save()` and an
    * error, the repetition fails with `mayHaveRun: true`. An entity without `state` refuses the call without

@@ -153,7 +153,7 @@ export class Self {
    * for which the guard returns true. All other messages stay in the mailbox. Calls are messages too, so in
    * an actor use a guard, and await it in a handler: while none runs, messages go to the handlers. In an
    * entity, give it a `timeout`: a move waits for the handler, while the message may wait at the new owner.
-   * The call can then fail, so prefer a task that waits with `until`.
+   * The handler's own call can then fail, so prefer a task that waits with `until`.
    * @throws CallTimeoutError after `timeout` ms
    */
   receive<M = unknown>(options?: ReceiveOptions): Promise<M>;

@@ -92,9 +92,10 @@ export interface CoreOptions {
    * Without this option and without `BEAMISH_COOKIE`, the cookie comes from the file `~/.erlang.cookie`,
    * which is created if it does not exist. If the project's `package.json` has
    * `"beamish": { "cluster": "shop-1f9a" }`, as `beamish new` writes it, this file and this name give the
-   * project a cookie of its own. So several projects on one machine stay apart. In one cluster, their
-   * entities of the same name would share their keys, and calls would fail with `has no such method`. If the
-   * file cannot be created, a node without `discovery` gets a random cookie, which no other program knows.
+   * project a cookie of its own. So several projects on one machine stay apart. If they formed one cluster,
+   * their entities of the same name would share their keys, and calls would fail with `has no such method`.
+   * If the file cannot be created, a node without `discovery` gets a random cookie, which no other program
+   * knows.
    *
    * To rotate the cookie, give this option a list of up to four. The node accepts each of them. When it
    * connects, it tries them in this order. `BEAMISH_COOKIE` holds only one cookie. See also
@@ -140,10 +141,10 @@ export interface CoreOptions {
   /**
    * Allows only encrypted connections. Without this option, connections with Erlang nodes, Bun and Deno are
    * plain. Two Beamish nodes on Node.js, including those of commands and the dashboard, still switch to TLS
-   * after the handshake. Each appends its offer to its name, where Erlang nodes ignore it. The proofs of the
-   * cookie cover both offers, so an attacker cannot remove one. Such nodes stay plain only as the two ends of
-   * one loopback socket, with no tunnel or proxy between them. Lookups at the port mapper are never
-   * encrypted.
+   * after the handshake. In the handshake, each node appends an offer of TLS to its name, where Erlang nodes
+   * ignore it. The proofs of the cookie cover both offers, so an attacker cannot remove one. Such nodes stay
+   * plain only as the two ends of one loopback socket, with no tunnel or proxy between them. Lookups at the
+   * port mapper are never encrypted.
    *
    * All nodes of a cluster need the same kind of TLS:
    *
@@ -343,7 +344,7 @@ export interface CoreOptions {
    * process.kill(process.pid, 'SIGTERM'); // as a container platform does
    * ```
    *
-   * This handler waits five seconds for requests, so raise its `4_000` if yours take longer. Let pm2's
+   * This handler gives requests five seconds in all. If yours take longer, raise the `4_000`. Let pm2's
    * `kill_timeout` allow that wait, the drain, and ten seconds more. `/ready` answers 200 until `node.stop()`
    * begins. So let the load balancer probe the app's own port, or remove the instance from it before the
    * signal.

@@ -43,7 +43,7 @@ export const dashboard: Command = {
     'The other views name the first problem of the Overview at their top.',
     'Entities lists keys by name or by an index. A key shows its state, runs, alarms, unsent messages, tables and feeds. Viewing a key does not start it.',
     'Tasks shows runs with their steps, scopes and children, failed or held-back sends, held receipts, stuck alarms, and each limiter with its busiest keys.',
-    'A node keeps a slow count of tasks for ten times as long as the counting took, so Tasks shows the age of a count that is older than five seconds.',
+    'If counting the tasks is slow, a node caches the count for ten times as long as the counting took. Tasks shows the age of a count that is older than five seconds.',
     '',
     'A node is lost if it was killed, has crashed or has gone silent. A node that was drained or stopped is no problem, unless discovery still finds it.',
     'A lost node counts as a problem until it is back or replaced, for at most an hour. Erlang nodes announce no stop, so any end of one counts for ten minutes.',

@@ -167,7 +167,7 @@ export const states: Command = {
     'Nodes that only call entities may run during a copy of all entities, if the command has their cookie. Otherwise restart them.',
     'For PostgreSQL, backup and restore only print the commands to run, and fail. A dump includes the waiting sends from SQL.',
     "The restore needs the privilege CREATE on the database. If the server lacks the dump's roles, add --no-owner --no-privileges to pg_restore.",
-    'It changes nothing if the dump is damaged, has another schema, or has no data.',
+    'The restore changes nothing if the dump is damaged, has another schema, or has no data.',
     "It refuses if the schema has your own tables or functions, or if your views or foreign keys refer to Beamish's tables. Its error names these objects.",
     "If it fails because a function's name is not unique, move your own function of that name, such as open, to another schema.",
     'After the restore, new nodes wait for the leases in the dump to expire, and /ready answers 503 meanwhile.',

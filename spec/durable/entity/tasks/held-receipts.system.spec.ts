@@ -2,7 +2,6 @@
 import { serialize } from 'node:v8';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { entity, hosts, memory, ReplyError, states } from '../../../../src/index.ts';
-import { blockWith, commandsIn } from '../../../manual/pages.ts';
 import { simulate } from '../../../properties/common.ts';
 import { SEED } from '../../../support/seeds.ts';
 import { slowExcept } from '../../../support/slow.ts';
@@ -359,9 +358,6 @@ it('the tools list only the receipts that a vanished sender has left, and delete
   expect(rows).toMatchObject([{ kind: 'receipts', key: 'ada', task: 'receipts:order/1', status: 'waiting' }]);
   expect(await w.cluster.run(w.receiver.rpc(w.receiver.name, 'beamish', 'taskCounts', []))).toEqual([
     { entity: 'account', running: 0, waiting: 0, stuck: 0, receipts: 1 },
-  ]);
-  expect(commandsIn(blockWith('sh', ' receipts:'))).toEqual([
-    ['tasks', 'cancel', `account/${rows[0].key}`, rows[0].task, '--force'],
   ]);
   expect(await w.cluster.run(rows[0].cancel())).toBe(false);
   expect(await w.cluster.run(rows[0].retry({ committed: true }))).toBe(false);

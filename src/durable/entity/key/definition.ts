@@ -27,10 +27,10 @@ export interface EntityOptions<State = any> {
    *
    * While the heap stays over 80 % full, calls to keys without a process fail with `mayHaveRun: false`. Casts
    * are never refused, and Bun and Deno refuse nothing. In a burst, a node expects each key to be as large as
-   * the entity's recent ones, so hundreds of much larger states at once can exhaust the heap. So can step
-   * results of megabytes in hundreds of keys, a key of half the heap beside another heavy key, and a stored
-   * key that is too large to be decoded. Move large data into tables. A key that moves is never refused,
-   * because that could lose data, so give all hosts enough heap for the largest key.
+   * the entity's recent ones, so hundreds of much larger states at once can exhaust the heap. The heap can
+   * also run out if hundreds of keys have step results of megabytes, if a key of half the heap runs beside
+   * another large key, or if a stored key is too large to be decoded. Move large data into tables. A key that
+   * moves is never refused, because that could lose data, so give all hosts enough heap for the largest key.
    *
    * If a node runs over 1,000 keys of the entity, a key may stop late by a tenth of this time, up to 10 s.
    *
@@ -128,10 +128,11 @@ export interface StateOptions<State extends object, Field extends keyof State = 
    *
    * If the entity has stored keys, a host refuses a state that has lost a field and gained one of the same
    * type, until `upgrade` handles that rename. `startNode()` then rejects, and a hot reload keeps the old
-   * code. A node that starts while its storage is down loads no key, and stops when the storage shows the
-   * rename. A default of `null` or `undefined` counts as any type, as in a rename from `email: null` to
-   * `mail: ''`, unless the stored values of the old field show another type. The storage remembers each set
-   * of fields that a host has accepted, so this check never refuses a rollback. It skips `copies()`.
+   * code. If the storage is down at the start, the node loads no key, and stops once it can read the storage
+   * and finds the rename. A default of `null` or `undefined` counts as any type, as in a rename from
+   * `email: null` to `mail: ''`, unless the stored values of the old field show another type. The storage
+   * remembers each set of fields that a host has accepted, so this check never refuses a rollback. It skips
+   * `copies()`.
    *
    * Only handlers may change the state. A handler includes all code that its function awaits or starts while
    * it runs. Beamish tracks that code with `AsyncLocalStorage`. For all other code, `self.state` is a
@@ -187,14 +188,14 @@ export interface StateOptions<State extends object, Field extends keyof State = 
    * default, the key refuses to load, and stays intact. Other omitted fields get their defaults. With
    * `index`, run `beamish states reindex` after you have changed a function that it calls.
    *
-   * A field that it makes `undefined` counts as omitted, unless that is its default. So `points: old.points`
-   * gives the default to a key that is older than that field, and the typo `old.point` loses nothing. A field
-   * that it makes `NaN` is refused. So is a new field that it makes `undefined` while it ignores an old one,
-   * as in `balance: old.credt`.
+   * A field that `upgrade` makes `undefined` counts as omitted, unless that is its default. So
+   * `points: old.points` gives the default to a key that is older than that field, and the typo `old.point`
+   * loses nothing. A field that `upgrade` makes `NaN` is refused. So is a new field that it makes `undefined`
+   * while it ignores an old one, as in `balance: old.credt`.
    *
-   * A nested value that it forgets is lost, so test it with a real old state. A strict node checks the nested
-   * fields that the option `state` has. That check skips arrays, maps, sets, and each nested object in which
-   * this function changes a string.
+   * A nested value that `upgrade` forgets is lost, so test the function with a real old state. A strict node
+   * checks the nested fields that the option `state` has. That check skips arrays, maps, sets, and each
+   * nested object in which this function changes a string.
    *
    * This function does not see the rows of tables. To migrate rows, store a version in each row, or let a
    * task move the rows to a new table.

@@ -24,8 +24,8 @@ export interface Presence<User> {
    *
    * The user of a closed tab or a killed server leaves at once, that of a silent browser within
    * `netTickTime`, and that of a silent server when the other nodes detect it. Browsers do not see later
-   * changes to a user object. Only the changes of the list travel. So each list is the reader's own, but
-   * shares its unchanged users with the last: copy a user before you change it.
+   * changes to a user object. Only the changes of the list are sent. So the reader gets a new array each
+   * time, which shares its unchanged users with the previous array. Copy a user before you change it.
    */
   enter(user: User): AsyncIterableIterator<User[]>;
   /** Returns the users, in the order in which they came. Equal users, such as two tabs, count once. */

@@ -85,8 +85,8 @@ export interface ListedTask {
    * outcome. It keeps its idempotency key, unless later work may have undone it: a step, a `call()`, or an
    * `update` that has sent a message, started a run or set an alarm. All other steps get new keys. An earlier
    * step of the same name that has succeeded also forces a new key, so name the steps of a loop after their
-   * items. A step that was refused with a `ReplyError` needs `force` only if an earlier attempt with its key
-   * has failed or was interrupted, because that attempt may have had its effect.
+   * items. If a step was refused with a `ReplyError`, the rerun needs `force` for it only if an earlier
+   * attempt with its key has failed or was interrupted, because that attempt may have had its effect.
    *
    * Each failed run can be rerun once. If the new run fails too, you can rerun the new run. Resolves with
    * false if this run was rerun before, or if the option `overlap` skips the new run.

@@ -98,9 +98,9 @@ export class StateSelf<State extends object = object> extends EntitySelf<State> 
    * },
    * ```
    *
-   * If the running handler calls `commit()`, or work that this handler has started, it is also a commit point
-   * of that handler, like `save()`. Other code waits until the running handler has ended. So if a method
-   * awaits a callback with this call in it, wrap that callback in `AsyncResource.bind()`.
+   * In the running handler, and in work that this handler has started, `commit()` is also a commit point of
+   * that handler, like `save()`. Other code waits until the running handler has ended. So if a method awaits
+   * a callback with this call in it, wrap that callback in `AsyncResource.bind()`.
    *
    * @throws ExitError if the process ends first. The change may be stored then, or not
    */
@@ -158,8 +158,8 @@ export class StateSelf<State extends object = object> extends EntitySelf<State> 
   }
 
   /**
-   * Returns the table with this name: sorted rows, for data that is too large for `state`. A table has no
-   * SQL.
+   * Returns the table with this name: sorted rows, for data that is too large for `state`. You cannot query a
+   * table with SQL.
    *
    * ```ts
    * import { entity, memory, startNode } from 'beamish';
@@ -227,9 +227,9 @@ export class StateSelf<State extends object = object> extends EntitySelf<State> 
    * it returned or whose promise it never used, and for all steps after a cancellation. An async helper that
    * fails before it is awaited causes no unhandled rejection, except before Bun 1.5.
    *
-   * Steps, alarms, and the messages of SQL, outboxes and `call()` begin in short time slices between the
-   * calls of users, and go on however many users call. Entities take turns in these slices. The steps of a
-   * run for which a caller waits skip their entity's backlog.
+   * Background work begins in short time slices between ordinary calls, and goes on however many such calls
+   * arrive. This covers steps, alarms, a task's `call()`, and messages from SQL and outboxes. Entities take
+   * turns in these slices. The steps of a run for which a caller waits skip their entity's backlog.
    *
    * **Crash loops.** When a Node.js process dies, Beamish counts a crash against each unfinished step,
    * `call()`, alarm and send from SQL that began in the minute before. The count is cleared when that work

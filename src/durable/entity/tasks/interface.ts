@@ -90,7 +90,7 @@ export interface TaskOptions extends RetryOptions {
    * A function holds its slot until it ends, even after its timeout. Calls, sleeps and pauses between retries
    * hold none. Nor does a step that waits for a limiter: with its permit, that step takes the next slot. A
    * compensation waits behind other jobs too. The wait for a slot or a limiter counts towards the `timeout`
-   * of a scope, but that of a shield begins anew afterwards.
+   * of a scope, but a shield's `timeout` begins anew after that wait.
    *
    * Waiting steps lose their order in a move or a restart, and each host reads the names of all its waiting
    * keys from the storage once a minute. A limiter keeps the order, and needs no such reads, so use one if
@@ -216,10 +216,11 @@ export interface StepContext {
    * with `pg`, Kysely and Drizzle alike. A retry or a deploy can resume a stuck step weeks later, so let your
    * own services remember the key for that long.
    *
-   * A run, message or alarm gets its id from its arguments and its cause: a message of the outbox or from
-   * SQL, a parent's `call()`, an `update` or an alarm. So work that the restore of a backup repeats has the
-   * same keys, also after an alarm with a delay such as `{ in: HOUR }`. Parallel branches may then reach
-   * their steps in another order, so give these steps different names.
+   * Beamish derives the id of a run, message or alarm from its arguments and its cause. That cause can be a
+   * message from an outbox or from SQL, a parent's `call()`, an `update` or an alarm. So if such work is
+   * repeated after the restore of a backup, its steps get the same idempotency keys, also after an alarm with
+   * a delay such as `{ in: HOUR }`. Parallel branches may then reach their steps in another order, so give
+   * these steps different names.
    */
   readonly idempotencyKey: string;
 }
@@ -245,8 +246,9 @@ export interface TaskContext<State> {
    * ```
    *
    * A step with such an instance as its result is done, but a use of anything except the stored fields makes
-   * the run stuck. Only `typeof`, `===` and `if` go unnoticed: they see an object that equals no other. If a
-   * later step makes that use, its function runs up to the use, and does so again on each newly started node.
+   * the run stuck. Only `typeof`, `===` and `if` go unnoticed: they see an object that equals no other. If
+   * that use is inside a later step, the step's function runs up to it, and runs again on each newly started
+   * node.
    *
    * To free such a run, let its code read only the stored fields. Or let the step return plain data, and
    * repeat it with `beamish tasks retry --force`. The run then stays stuck until a repeat succeeds, even if
@@ -395,10 +397,10 @@ export interface TaskContext<State> {
    * await scope('book', () => Promise.all([step('room', bookRoom), step('car', bookCar)]), { timeout: HOUR });
    * ```
    *
-   * The loser of a race finishes too if the winner had ended before the race began, so begin no race with a
-   * step that has ended. A step of an async function that nobody awaits, as in `forEach(async …)`, can look
-   * like a loser, and is then cancelled. Outside of a scope, a loser is retried until the body ends, and can
-   * make the run stuck.
+   * The loser of a race is not cancelled if the winner had ended before the race began, so do not race a step
+   * that has already ended. A step of an async function that nobody awaits, as in `forEach(async …)`, can
+   * look like a loser, and is then cancelled. Outside of a scope, a loser is retried until the body ends, and
+   * can make the run stuck.
    *
    * A scope throws its timeout or a cancellation from outside even if `run` has swallowed it, unless `run`
    * then throws a `ReplyError` or a `StepFailedError`. If no wait was cancelled, the scope returns its
@@ -495,8 +497,8 @@ export interface Task<Args extends readonly unknown[] = [], Result = unknown> {
    * later.
    *
    * In a drain or a rebalance, a child keeps beginning steps for a minute after its `call()`. A run with
-   * parallel branches does so until its caller has waited for ten seconds. Each then pauses until its key has
-   * moved, so add the drain time to a call's `timeout`.
+   * parallel branches keeps beginning steps until its caller has waited for ten seconds. Such a run then
+   * pauses until its key has moved, so add the drain time to a call's `timeout`.
    *
    * An open stream or a deferred reply of the key also keeps its runs going in a drain, but a feed or
    * `self.latest()` does not. So a step that follows another key's task through a feed or the outbox can wait

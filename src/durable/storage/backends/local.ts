@@ -67,8 +67,7 @@ interface Choice {
  *
  * After a power failure, the first start waits 2.5 seconds for a sign of life from the earlier processes,
  * before it runs keys, because they could also be running in a sandbox with its own kernel. If the folder has
- * files, a container waits as long for a container that was killed, and takes the keys of one that is paused
- * for longer. With SQLite, neither happens between containers.
+ * files, a container waits as long for a container that was killed. With SQLite, it does not wait.
  *
  * Let a file watcher ignore the folder, or each write restarts the app. With pm2's `watch`, add
  * `ignore_watch: ['data']`.

@@ -41,7 +41,7 @@ defmodule NodeJS do
 
   Your own `ssr_module` can instead call `render` in the package's bundle with `Beamish.call!/3`. Below `priv`, the bundles are
   `static/server.mjs` for live_vue, `react-components/server.js` for live_react, and `svelte/server.js` for live_svelte, whose props need
-  `LiveSvelte.Encoder.encode/1` first. That also keeps `nil`, which `LiveSvelte.SSR.NodeJS` sends as the string `"null"`:
+  `LiveSvelte.Encoder.encode/1` first. Such a renderer also keeps `nil`, which `LiveSvelte.SSR.NodeJS` sends as the string `"null"`:
 
       defmodule Shop.SvelteRenderer do
         @behaviour LiveSvelte.SSR

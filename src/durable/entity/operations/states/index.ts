@@ -82,9 +82,9 @@ export interface States {
    * `conflicts` and `failed`. The copy of an entity with a failed key has not finished, so repair that key,
    * and copy again.
    *
-   * If nodes use the source meanwhile, the copied keys are from different moments. Such a copy shows how long
-   * a real one takes, but run no nodes on it, because its tasks may become stuck or repeat their work. The
-   * source's record of an entity's declared fields replaces that of the target.
+   * If nodes use the source meanwhile, the copied keys are from different moments. You can use such a copy to
+   * measure how long the real one will take. Run no nodes on it, because its tasks may become stuck or repeat
+   * their work. The source's record of an entity's declared fields replaces that of the target.
    *
    * @throws OptionsError if the source has no state of one of the entities
    */
@@ -105,9 +105,9 @@ export interface States {
    * with the storage's disk. If the disk is full or the storage is damaged, the promise rejects, and
    * `beamish states backup` exits with 1. See node_modules/beamish/docs/operations/backups.md.
    *
-   * Keys from different moments could have one account after a transfer and the other before it. `cp`,
-   * `rsync` and `tar` read each file at another moment, so their copy can lack writes. Use them only on the
-   * whole folder, while no node runs.
+   * `cp`, `rsync` and `tar` read each file at another moment. So their copy can lack writes, and have one
+   * account after a transfer and the other before it. Use these programs only on the whole folder, while no
+   * node runs.
    *
    * A backup of `sqlite()` includes your own tables in that database. Only the user who has made a backup can
    * read it, so `chown` it before another user restores it. A storage without keys gives a backup with 0

@@ -46,9 +46,9 @@ const CHANGES = 16;
 /**
  * Keeps each state in a file. `save` resolves when the state is on the disk: it survives a crash and a power
  * failure, and a file is never half written. Several OS processes may use the same folder, on one machine or
- * on a shared volume. They join each other, and a process that cannot join takes no keys. But two containers
- * can run the same keys if one is paused for over 2.5 seconds while the other starts. `local()` uses this
- * backend where it cannot use SQLite.
+ * on a shared volume. They join each other, and a process that cannot join takes no keys. If two containers
+ * cannot see each other's file locks, as on some network volumes, both can run the same keys when one is
+ * paused for over 2.5 seconds while the other starts. `local()` uses this backend where it cannot use SQLite.
  *
  * A key takes one file, and two folders after it was opened, so for many small states `sqlite()` needs less
  * space. Files have no index, so a list of tasks reads the file of each key.

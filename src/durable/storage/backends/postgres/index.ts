@@ -181,8 +181,8 @@ export interface PostgresStorage extends Storage {
  * `Map` is an object or an array of pairs, and bytes are Base64. Nodes load the exact values from another
  * column, so the table refuses an `UPDATE` of `state`. After a `DELETE` or `TRUNCATE`, the other rows of the
  * deleted keys are swept. A running key notices its deletion only when it next writes, or reads one of its
- * tables, so rather stop the nodes, and use `beamish states remove`. Rows whose `entity` begins with
- * `beamish.` are Beamish's own.
+ * tables. So to delete a key, stop the nodes, and use `beamish states remove`. Rows whose `entity` begins
+ * with `beamish.` are Beamish's own.
  *
  * A small key needs only its row in `states`, which also holds up to four small events, and the replies for
  * up to four idempotency keys. Longer lists move to the tables `events` and `receipts`, so back up and
