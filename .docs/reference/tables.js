@@ -95,10 +95,7 @@ ${table(
     ['Memory of a key during the cleanup of a cancelled run', 'half of the heap'],
     ['Memory of a stored key that starts', '70 % of the heap'],
     ['[Memory in use while calls start new keys](../entities/entities.md#memory)', '80 % of the heap'],
-    [
-      "Memory of the copied calls and messages that wait for the workers of a node's pools",
-      'a quarter of the heap',
-    ],
+    ["Memory of the copied calls that wait for the workers of a node's pools", 'a quarter of the heap'],
     ...FIXED.map(([what, file, name]) => [what, constant(file, name)]),
   ],
 )}

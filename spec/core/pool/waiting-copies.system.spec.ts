@@ -1,7 +1,7 @@
 /** A pool refuses a call while the copied arguments of waiting tasks take more than a quarter of the heap. */
 import { expect, it, vi } from 'vitest';
 import { heap } from '../../../src/core/platform/node/heap.ts';
-import { LimitError, transfer } from '../../../src/index.ts';
+import { transfer } from '../../../src/index.ts';
 import { closedGate, openGate, openGates, reached } from './open-gates.ts';
 import { errorOf, nodes, setUp } from './open-pool.ts';
 
@@ -152,17 +152,16 @@ it("a call to a worker's pid counts until the worker has answered", async () => 
   }
 });
 
-it("a cast or a message to a worker's pid counts until it has left the node's thread", async () => {
+it('a worker that refuses calls still takes casts and messages, which streams consist of', async () => {
   const node = await startSmall();
   await using pool = await openGates(node);
-  const [pid, large] = [pool.pids()[0]!, new Uint8Array(2 * MIB)];
-  const sends = [() => node.cast(pid, 'note', large), () => node.send(pid, large)];
-  for (const send of [...sends, ...sends]) {
-    send();
-    expect(send).toThrow(LimitError);
-    // This call needs no copy.
-    await node.client(pid).note(pid);
-  }
+  const [pid, large, gate] = [pool.pids()[0]!, new Uint8Array(2 * MIB), closedGate()];
+  const client = node.client(pid);
+  const passed = [client.pass(gate), client.note(large)];
+  expect(await errorOf(client.note(large))).toMatchObject({ code: 'LimitError' });
+  expect([node.cast(pid, 'note', large), node.send(pid, large)]).toEqual([true, true]);
+  openGate(gate);
+  await Promise.all(passed);
 });
 
 it('a worker that ends with calls to its pid makes room', async () => {

@@ -39,7 +39,7 @@ export interface PoolOptions<A = AnyActor> {
    */
   readonly queue?: {
     /**
-     * How many may wait. One more fails with a `LimitError`. So does a call, or a message to a worker's pid,
+     * How many may wait. One more fails with a `LimitError`. So does a call, also to a worker's pid,
      * while the copies that wait for all workers of the node take more than a quarter of the heap's limit
      * (`--max-old-space-size`). Buffers count too, unless threads share them or `transfer()` moves them.
      * Up to 64 KiB can always wait for each pool, and for the pids of each worker.

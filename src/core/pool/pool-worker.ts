@@ -105,7 +105,7 @@ export class PoolWorker implements StandInWorker {
     this.#o = options;
     const { isolation, memoryMb, tasksPerWorker } = options.options;
     this.tickets = new Tickets(tasksPerWorker, isolation === 'thread');
-    this.copies = new WaitingCopies(options.system, this.#snapshot);
+    this.copies = new WaitingCopies(options.system, this.snapshot);
     this.#worker = options.workers.start({
       url: options.url,
       isolation,
@@ -116,7 +116,7 @@ export class PoolWorker implements StandInWorker {
   }
 
   /** Only the arguments of a task can be transferred. */
-  readonly #snapshot = (values: readonly unknown[]) => trySnapshot(values, this.#o.options.isolation, false);
+  readonly snapshot = (values: readonly unknown[]) => trySnapshot(values, this.#o.options.isolation, false);
 
   /** The name of the actor. Undefined until the module is loaded. */
   get name(): string | undefined {
@@ -336,7 +336,6 @@ export class PoolWorker implements StandInWorker {
 
   #add(process: Process): void {
     this.#processes.set(process.number, process);
-    process.extra.snapshot = (answer) => this.#snapshot([answer])[0];
     this.#o.system.whenEnded(process, (reason) => this.#standInEnded(process, reason));
   }
 

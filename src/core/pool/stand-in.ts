@@ -51,6 +51,7 @@ export interface Answered {
 
 export interface StandInWorker {
   readonly copies: WaitingCopies;
+  snapshot(values: readonly unknown[]): readonly unknown[];
   /** What a process of the worker does: the oldest request without an answer. `waiting` counts the others. */
   work(
     process: number,
@@ -85,7 +86,7 @@ export class StandIn implements Behaviour {
   /** Of a subscriber: the bytes of the values that may still wait in the worker's port. */
   #portBytes = 0;
   #dropped = 0;
-  /** By message. A copy counts until it is passed on, or for a call, until the worker has answered. */
+  /** By call. A copy counts until the worker has answered. */
   readonly #copies = new Map<unknown, Copy>();
 
   constructor(process: Process, worker: StandInWorker) {
@@ -94,21 +95,22 @@ export class StandIn implements Behaviour {
     // Exit signals must reach the process in the worker, which decides what they do.
     process.trapExit = true;
     process.extra.keep = (message) => this.#keep(message);
+    process.extra.snapshot = (answer) => worker.snapshot([answer])[0];
     process.system.whenEnded(process, () => {
       for (const message of this.#copies.keys()) this.#release(message);
     });
   }
 
+  /** Only a call can be refused, so other messages do not count. They soon leave for the worker's port. */
   #keep(message: unknown): unknown {
-    const call = message instanceof PendingCall || message instanceof Cast ? message : undefined;
-    const request = message instanceof PendingCall ? message.request : message;
-    const given = call?.method === undefined ? [request] : call.args;
-    const copy = this.#worker.copies.add(call?.method, given);
-    if (copy.args === given) return message;
-    if (call?.method !== undefined) call.args = copy.args;
-    else if (message instanceof PendingCall) message.request = copy.args[0];
-    else message = copy.args[0];
-    this.#copies.set(message, copy);
+    if (message instanceof Cast) message.args = this.#worker.snapshot(message.args);
+    else if (message instanceof PendingCall) {
+      const { method, args, request } = message;
+      const copy = this.#worker.copies.add(method, method === undefined ? [request] : args);
+      if (method === undefined) message.request = copy.args[0];
+      else message.args = copy.args;
+      this.#copies.set(message, copy);
+    } else return this.#worker.snapshot([message])[0];
     return message;
   }
 
@@ -144,7 +146,6 @@ export class StandIn implements Behaviour {
 
   /** Passes on what a subscriber gets. The port has no limit of its own. */
   takeValue(message: unknown): void {
-    this.#release(message);
     if (isNotice(message)) this.handle(message);
     else if (this.#portBytes > BUFFER_BYTES) this.#dropped += 1;
     else {

@@ -1,5 +1,5 @@
 /**
- * A task or a message that waits for a worker gets a copy of its data, because its sender may change that.
+ * A task or a call that waits for a worker gets a copy of its data, because its sender may change that.
  * Many calls with the same large value would so fill the memory long before `queue.max` is reached.
  */
 import { LimitError } from '../errors.ts';
@@ -21,7 +21,7 @@ export interface Copy {
   readonly release: () => void;
 }
 
-/** The copies of one owner: a pool's tasks, or the messages to the processes of one worker. */
+/** The copies of one owner: a pool's tasks, or the calls to the processes of one worker. */
 export class WaitingCopies {
   #bytes = 0;
   readonly #system: ProcessSystem;
@@ -43,7 +43,7 @@ export class WaitingCopies {
     if (isFull && !isMapped && given.some(canChange))
       throw new LimitError(
         'queue.max',
-        `${method === undefined ? 'a message' : describeCall(method, given)} was refused: the queue is full (each call or message that waits for a worker has a copy of its data, and the node's copies take ${Math.round(copiedBytes / 2 ** 20)} MiB, over a quarter of the heap). Use pool.map(), give data that all tasks need to the pool's option args, or await some calls before you make more`,
+        `${method === undefined ? 'a call' : describeCall(method, given)} was refused: the queue is full (each call that waits for a worker has a copy of its data, and the node's copies take ${Math.round(copiedBytes / 2 ** 20)} MiB, over a quarter of the heap). Use pool.map(), give data that all tasks need to the pool's option args, or await some calls before you make more`,
       );
     const args = this.#copy(given);
     let counted = 0;

@@ -231,7 +231,7 @@ export class Messages {
 
   // ---- Into the mailbox ----
 
-  /** Like `post`, for a sender on this node. @throws LimitError if a stand-in has no room for its copy */
+  /** Like `post`, for a sender on this node. @throws LimitError if a stand-in has no room for a call */
   postOwn(process: Process, message: unknown, from: Pid): boolean {
     const keep = process.extras?.keep;
     return this.post(process, keep === undefined ? message : keep(message), from);
