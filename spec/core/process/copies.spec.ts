@@ -194,3 +194,24 @@ it.each([undefined, 'once'])(
     for (const _call of [1, 2, 3]) expect((await errorOf(vault.open())).data).toEqual({ size: 10 });
   },
 );
+
+it.each([undefined, 'once'])(
+  'with the idempotency key %s, middleware changes a result once, and not the state',
+  async (idempotencyKey) => {
+    const Vault = entity('vault', { state: { box: { size: 1, secret: 'pin' } } }, (self) => ({
+      open: () => self.state.box,
+      secret: () => self.state.box.secret,
+    }));
+    const aroundCall = async (call, next) => {
+      const result = await next();
+      if (call.method !== 'open') return result;
+      delete result.secret;
+      result.size *= 10;
+      return result;
+    };
+    const node = await cluster.start('c@c.sim', { entities: [Vault], storage: memory(), aroundCall });
+    const vault = node.client(Vault('a'), { idempotencyKey });
+    for (const _call of [1, 2, 3]) expect(await cluster.run(vault.open())).toEqual({ size: 10 });
+    expect(await cluster.run(node.client(Vault('a')).secret())).toBe('pin');
+  },
+);

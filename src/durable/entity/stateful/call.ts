@@ -76,6 +76,16 @@ function reasonForCaller(error: unknown): unknown {
   return undoneReason(error);
 }
 
+/** Middleware may change a result, which may be a part of the state, or go into a receipt. */
+function copyForMiddleware(result: unknown): unknown {
+  try {
+    return copyOf(result);
+  } catch {
+    // The answer fails in the same way, and tells the caller why.
+    return result;
+  }
+}
+
 export class Call implements MethodCall {
   readonly kind = 'call';
   isBuiltIn = false;
@@ -129,12 +139,12 @@ export class Call implements MethodCall {
   observed(method: Method): Method {
     const call = this;
     const keyed = this.#keyed;
-    const { handlers } = this.#owner.parts;
+    const { handlers, life } = this.#owner.parts;
     const returned = (value: unknown): unknown => {
       if (keyed !== undefined) keyed.outcome = { value };
       // `onAwait` is for a method that awaits its `task.run()`. Middleware may rightly await the result.
       if (value instanceof StartedRun) value.onAwait = undefined;
-      return value;
+      return life.system.aroundCall === undefined ? value : copyForMiddleware(value);
     };
     const thrown = (error: unknown): never => {
       // Middleware may have answered without waiting for the method.
