@@ -199,6 +199,13 @@ it.each<[string, (state: Any) => unknown]>([
   expect(await lab.stored()).toMatchObject({ cart: { total: 1 }, pair: tuple({ cart: { total: 0 } }) });
 });
 
+it('an object that replaces its equal neighbour in a tuple is two objects at once', async () => {
+  const lab = await accountLab(undefined, { state: { pair: tuple({ n: 0 }, { n: 0 }) } });
+  await lab.run(({ state }) => void state.pair.elements.fill(state.pair.elements[0]));
+  await lab.run(({ state }) => state.pair.elements[0].n++);
+  expect(await lab.stored()).toMatchObject({ pair: tuple({ n: 1 }, { n: 0 }) });
+});
+
 describe('on a strict node, an object that two keys store', () => {
   it.each<[string, (constant: object) => object]>([
     ['itself', (constant) => constant],

@@ -15,7 +15,7 @@ const isConstant = ({ kind, object }: Shadow): boolean =>
 
 /** The objects inside of a tuple or an error have no shadows. So a term that has changed counts as new. */
 const hasNewParts = (now: Shadow, then: Shadow): boolean =>
-  now.kind === 'other' && !isSameTerm(now.values, then.values);
+  now.kind === 'other' && (then.kind !== 'other' || !isSameTerm(now.values, then.values));
 
 /** Returns the place of an object, for an error. */
 type PathOf = (shadow: Shadow) => string;

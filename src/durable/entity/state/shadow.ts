@@ -136,6 +136,7 @@ function holdsSameOther(object: object, kind: Kind, values: readonly unknown[]):
 export function isSameTerm(one: readonly unknown[], other: readonly unknown[]): boolean {
   const [encoding, objects] = one as [Buffer | undefined, object[]];
   const [otherEncoding, others] = other as [Buffer, object[]];
+  if (objects.length !== others.length) return false;
   return encoding?.equals(otherEncoding) === true && objects.every((object, at) => object === others[at]);
 }
 
