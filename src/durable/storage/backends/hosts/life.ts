@@ -87,7 +87,7 @@ export function takeLock(file: string): Lock {
   }
 }
 
-/** Returns undefined if the runtime has no SQLite, or the volume has no locks that `isHeld` can see. */
+/** Returns undefined if the runtime has no SQLite, or the volume does not keep the lock. */
 export function tryLock(file: string): Lock | undefined {
   const lock = attempt(() => takeLock(file));
   if (lock?.isHeld()) return lock;

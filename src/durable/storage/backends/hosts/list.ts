@@ -131,7 +131,8 @@ export class HostList {
         if (host !== undefined) return [host];
         this.remove(id);
       } catch (error) {
-        if (!isCode(error, 'ENOENT')) throw error;
+        // A mount with a stale cache can fail like this for a living host.
+        if (!isCode(error, 'ENOENT') || this.#names().includes(id)) throw error;
       }
       return [];
     });
@@ -196,7 +197,7 @@ export class HostList {
     if (last !== undefined && names.includes(last.name))
       return nowMs - last.atMs < KNOCK_MS ? last.life : 'dead';
     // With a shared name, one reader would hide the answer from another. With the name of the last knock, a
-    // mount that still caches that file fails with ENOENT, which `examine` takes for the host's end.
+    // mount that still caches that file fails with ENOENT.
     const name = `${id}.knock-${randomBytes(4).toString('hex')}`;
     writeFileSync(join(this.folder, name), '');
     const life = last === undefined ? 'unproven' : 'alive';

@@ -50,9 +50,7 @@ export function whyNotShared(file: string): string | undefined {
   return tooOld(version);
 }
 
-/**
- * Returns undefined if only this kernel can have the file open. Hosts of files ask too, so load no SQLite.
- */
+/** Returns undefined if only this kernel can have the file open. */
 export function whyNotLocal(file: string): string | undefined {
   let path = file;
   try {

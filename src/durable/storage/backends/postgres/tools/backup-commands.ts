@@ -19,8 +19,8 @@ const TRIGGER_FUNCTIONS = ALL_FUNCTIONS.filter((name) => !FUNCTIONS.includes(nam
 /** psql would commit the part that a failing pg_restore has written, so a last line marks a whole dump. */
 const MARK_AS_WHOLE = 'SET LOCAL beamish.dump = whole;';
 
-/** With a stricter default, the transaction would see no renewal of a node. */
-const SEE_RENEWALS = 'SET TRANSACTION ISOLATION LEVEL READ COMMITTED;';
+/** With stricter defaults, the transaction would see no renewal of a node, or could not wait for one. */
+const SEE_RENEWALS = 'SET TRANSACTION ISOLATION LEVEL READ COMMITTED; SET LOCAL statement_timeout = 0;';
 
 /** Breaks its line after a comma. */
 const drop = (kind: string, names: readonly string[]): string =>
