@@ -135,7 +135,8 @@ export class ActorSelf extends Self {
    * In an entity, a planned move of the key waits for the reply. The call fails only if the reply outlasts
    * the drain, needs a new call while all hosts stop, or was deferred after the move began and takes over 2
    * seconds (30 while a task works). After such a late reply, the key moves at once, so a step that has begun
-   * meanwhile can be aborted and repeated. To avoid all this, return `task.run()` instead.
+   * meanwhile is aborted and repeated if it still runs a second later. To avoid all this, return `task.run()`
+   * instead.
    *
    * With an idempotency key, answer also after `callSignal` has aborted, because repetitions wait for that
    * answer.

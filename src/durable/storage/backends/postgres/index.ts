@@ -119,7 +119,8 @@ export interface PostgresStorage extends Storage {
    * A call or message to a key first delivers that key's held-back sends, so that `cancel()` finds its run.
    * Such a call deadlocks if one of these sends calls the caller. The check for them costs each call to the
    * entity one more statement, which waits while a transaction locks `entity_sends`. On a node that starts
-   * during such a lock, all calls wait, because it cannot know which sends are held back.
+   * during such a lock, all calls wait, because it cannot know which sends are held back. No sends are
+   * delivered during the lock, but the nodes keep their leases.
    *
    * @throws OptionsError if `to` is no entity. The methods throw an `EncodeError` for an argument that is not
    *   plain data, and for U+0000 or half of a surrogate pair in the key or the context
