@@ -45,8 +45,7 @@ it('Node.js answers an order from IEx, and broadcasts to a channel', {
   const beamish = JSON.stringify(compiled('src/index'));
   const { start } = await mixProject({
     'lib/phoenix.ex': PHOENIX,
-    'mail.mjs': `import { atom } from ${beamish};
-      ${localBlockWith('js', 'phoenixPubSub(node').replace("'beamish'", beamish)}
+    'mail.mjs': `${localBlockWith('js', 'phoenixPubSub(node').replace("'beamish'", beamish)}
       while (!pubsub.nodes().includes('my_app@127.0.0.1')) await new Promise((resolve) => setTimeout(resolve, 10));
       ${blockWith('js', '__struct__')}`,
   });

@@ -101,7 +101,7 @@ export class StandIn implements Behaviour {
     });
   }
 
-  /** Only a call can be refused, so other messages do not count. They soon leave for the worker's port. */
+  /** Only a call can be refused, so other messages do not count. */
   #keep(message: unknown): unknown {
     if (message instanceof Cast) message.args = this.#worker.snapshot(message.args);
     else if (message instanceof PendingCall) {
@@ -146,6 +146,7 @@ export class StandIn implements Behaviour {
 
   /** Passes on what a subscriber gets. The port has no limit of its own. */
   takeValue(message: unknown): void {
+    this.#release(message);
     if (isNotice(message)) this.handle(message);
     else if (this.#portBytes > BUFFER_BYTES) this.#dropped += 1;
     else {

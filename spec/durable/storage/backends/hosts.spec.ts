@@ -11,6 +11,7 @@ import {
   readFileSync,
   rmSync,
   statSync,
+  symlinkSync,
   writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -140,6 +141,14 @@ it('no knock has the name of an answered one, which a network volume may still c
   const first = knock();
   await entry.refresh();
   expect([first, undefined]).not.toContain(knock());
+});
+
+it('a host that the folder lists is not taken for dead if its entry cannot be found', () => {
+  const { list } = enter();
+  const file = join(list.folder, list.ids()[0]);
+  rmSync(file);
+  symlinkSync('nowhere', file);
+  expect(() => list.examine(list.ids())).toThrow('ENOENT');
 });
 
 it('an idle host writes nothing, and does not create a deleted folder again', async () => {

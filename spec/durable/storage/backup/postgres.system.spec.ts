@@ -134,6 +134,12 @@ describe('with PostgreSQL', needs('PostgreSQL'), () => {
         `INSERT INTO beamish.hosts (run, node, creation, entities, number, renewed_at)
         VALUES ('crashed', 'crashed@host', 1, '["cart"]', 1, now() + interval '1 day')`,
       ],
+      [
+        'such a row, and a statement_timeout under its lease',
+        `INSERT INTO beamish.hosts (run, node, creation, entities, number, renewed_at)
+        VALUES ('crashed', 'crashed@host', 1, '[]', 1, now());
+        DO $$ BEGIN EXECUTE format('ALTER DATABASE %I SET statement_timeout = 1900', current_database()); END $$`,
+      ],
       ['no table of hosts', 'DROP TABLE beamish.hosts CASCADE'],
       ['a table of hosts without names', 'ALTER TABLE beamish.hosts DROP node'],
       ['no version', 'DELETE FROM beamish.beamish_version'],
