@@ -39,6 +39,7 @@ async function outcomes(pool, values) {
 it.each([
   ['objects', Array.from({ length: 12_000 }, (_, id) => ({ id }))],
   ['empty maps', Array.from({ length: 3_000 }, () => new Map())],
+  ['text', 'a'.repeat(0.6 * MIB)],
   ['text in an object', { text: 'a'.repeat(0.6 * MIB) }],
   ['bytes', new Uint8Array(0.6 * MIB)],
   ['a view, which is copied with its whole buffer', new Uint8Array(0.6 * MIB).subarray(0.3 * MIB)],
@@ -56,9 +57,9 @@ it.each([
   for (const _round of [1, 2]) expect(await outcomes(pool, values)).toEqual(TWO_OF_FOUR);
 });
 
-it('a long text beside an object is not copied, and arrives whole', async () => {
+it('a long text beside an object arrives whole', async () => {
   await using pool = await openSmall();
-  const [gate, text] = [closedGate(), 'a'.repeat(0.6 * MIB)];
+  const [gate, text] = [closedGate(), 'a'.repeat(0.2 * MIB)];
   const passed = pool.client().pass(gate);
   const lengths = [1, 2, 3, 4].map(() => pool.client().lengthOf(text, {}));
   openGate(gate);
@@ -99,7 +100,6 @@ it('a large task that has begun leaves the queue to the next one', async () => {
 it.each([
   ['moved buffers', () => transfer(new Uint8Array(MIB))],
   ['shared memory', () => new Uint8Array(new SharedArrayBuffer(MIB))],
-  ['bare strings', () => 'a'.repeat(MIB)],
 ])('a call with %s makes no copy that counts', async (_kind, make) => {
   await using pool = await openSmall();
   expect(await outcomes(pool, Array.from({ length: 4 }, make))).toEqual(Array(4).fill('passed'));

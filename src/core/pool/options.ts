@@ -41,8 +41,8 @@ export interface PoolOptions<A = AnyActor> {
     /**
      * How many may wait. One more fails with a `LimitError`. So does a call, also to a worker's pid,
      * while the copies that wait for all workers of the node take more than a quarter of the heap's limit
-     * (`--max-old-space-size`). Buffers count too, unless threads share them or `transfer()` moves them.
-     * Up to 64 KiB can always wait for each pool, and for the pids of each worker.
+     * (`--max-old-space-size`). Strings count too, and so do buffers, unless threads share them or
+     * `transfer()` moves them. Up to 64 KiB can always wait for each pool, and for the pids of each worker.
      * @default 100000
      */
     readonly max?: number;

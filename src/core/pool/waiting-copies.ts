@@ -4,7 +4,7 @@
  */
 import { LimitError } from '../errors.ts';
 import { type ProcessSystem, sizeOf } from '../process/index.ts';
-import { canChange, isCopiedWhole } from './messages.ts';
+import { isCopiedWhole } from './messages.ts';
 import { describeCall } from './task.ts';
 import { markedIn } from './transfer.ts';
 
@@ -40,7 +40,7 @@ export class WaitingCopies {
   add(method: string | undefined, given: Values, isMapped = false): Copy {
     const { copiedBytes, heapBytes } = this.#system;
     const isFull = copiedBytes > HEAP_SHARE * heapBytes && this.#bytes > OWN_BYTES;
-    if (isFull && !isMapped && given.some(canChange))
+    if (isFull && !isMapped)
       throw new LimitError(
         'queue.max',
         `${method === undefined ? 'a call' : describeCall(method, given)} was refused: the queue is full (each call that waits for a worker has a copy of its data, and the node's copies take ${Math.round(copiedBytes / 2 ** 20)} MiB, over a quarter of the heap). Use pool.map(), give data that all tasks need to the pool's option args, or await some calls before you make more`,
@@ -52,16 +52,18 @@ export class WaitingCopies {
       this.#system.copiedBytes += bytes - counted;
       counted = bytes;
     };
-    if (!isMapped && args !== given) count(sizeOfCopy(args));
+    if (!isMapped) count(sizeOfCopy(args));
     return { args, release: () => count(0) };
   }
 }
 
-/** Strings among the arguments, and moved or shared buffers, take no new memory. Views may share a buffer. */
+/**
+ * Moved or shared buffers take no new memory, and views may share a buffer. A string needs no copy, but
+ * counts, because nothing shows whether each call has its own.
+ */
 function sizeOfCopy(args: readonly unknown[]): number {
   let counted: Set<ArrayBufferLike> | undefined;
-  const copied = args.filter((one) => typeof one !== 'string');
-  return sizeOf(copied, (bytes) => {
+  return sizeOf(args, (bytes) => {
     const buffer = ArrayBuffer.isView(bytes) ? bytes.buffer : bytes;
     counted ??= new Set(markedIn(args));
     if (buffer instanceof SharedArrayBuffer || counted.has(buffer)) return 0;

@@ -33,7 +33,8 @@ export interface IncomingCall {
  *
  * From an entity with `state`, `next()` gives a copy of the result's plain data, and the receipt of an
  * idempotency key keeps the original. From other actors it gives the method's own object, so copy that before
- * you change it.
+ * you change it. The answer of a deferred reply or of `task.run()` comes after the method's end, so
+ * middleware gets it only when a call is repeated. Remove secrets from such an answer where you make it.
  *
  * Actors see the `AsyncLocalStorage` stores with which `startNode()` was called. A store that you set around
  * `next()` reaches the method, its generator, the listeners of its `callSignal`, and all work that it starts,
