@@ -6,7 +6,7 @@
 
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { gossip, hosts } from '../../src/index.ts';
+import { entity, gossip, hosts } from '../../src/index.ts';
 import {
   all,
   checkConvergence,
@@ -150,18 +150,54 @@ async function partitionsHeal(seed: number): Promise<void> {
   );
 }
 
-/** After the port mapper of a machine was down for minutes and is back, the nodes connect again. */
+/**
+ * Within 10 s after a partition, the hosts of an entity exchange messages again. The partition is shorter
+ * than `netTickTime`, so the old connections are still open. But TCP sends their lost bytes again only 51 s
+ * after the cut, so the hosts must replace them.
+ */
+async function stalledConnectionsAreReplaced(seed: number): Promise<void> {
+  const random = randomOf(seed, 'stalled');
+  const members = names(random.between(2, 4));
+  using cluster = simulate(seed, { latencyMs: [1, 50] });
+  const Room = entity('room', () => ({}));
+  await Promise.all(members.map((name) => cluster.start(name, { entities: [Room] })));
+  await cluster.until(converged, { withinMs: 30_000 });
+  await cluster.advance(random.between(0, 5_000));
+  const cut = random.between(1, members.length - 1);
+  cluster.partition(members.slice(0, cut), members.slice(cut));
+  await cluster.advance(random.between(27_000, 40_000));
+  cluster.heal();
+  await cluster.until(all(converged, noStreamIsStuck), { withinMs: 10_000 });
+}
+
+/**
+ * After the port mapper of a machine was down for minutes and is back, the nodes connect again. Nodes repair
+ * a broken connection without discovery. So with an odd seed they disconnect on purpose, and their discovery
+ * needs the port mapper.
+ */
 async function portMapperOutagesEnd(seed: number): Promise<void> {
   const random = randomOf(seed, 'mapper');
   const members = ['a', 'b', 'c'].slice(0, random.between(2, 3)).map((name) => `${name}@one.sim`);
   using cluster = simulate(seed, { latencyMs: [1, 30] });
   await cluster.startEpmd('one.sim');
-  const node: SimNodeOptions = { netTickTime: TICK_MS, epmd: { mode: 'external' } };
+  const isOnPurpose = seed % 2 === 1;
+  const node: SimNodeOptions = {
+    netTickTime: TICK_MS,
+    epmd: { mode: 'external' },
+    ...(isOnPurpose && { discovery: hosts(members) }),
+  };
   await Promise.all(members.map((name) => cluster.start(name, node)));
   await cluster.until(converged, { withinMs: 30_000 });
   cluster.crashEpmd('one.sim');
-  for (const name of members) for (const other of members) if (name < other) cluster.reset(name, other);
+  for (const name of members)
+    for (const other of members.filter((one) => one > name))
+      if (isOnPurpose) cluster.node(name).disconnect(other);
+      else cluster.reset(name, other);
   await cluster.advance(random.between(20_000, 300_000));
+  assert(
+    !isOnPurpose || cluster.nodes().every((one) => one.nodes('connected').length === 0),
+    () => `nodes have connected without the port mapper, so its return proves nothing\n${cluster.timeline}`,
+  );
   await cluster.startEpmd('one.sim');
   await cluster.until(converged, { withinMs: 90_000 });
 }
@@ -206,6 +242,15 @@ async function pausedNodesStayConnected(seed: number): Promise<void> {
   const node: SimNodeOptions = { discovery: strategyOf(seed), netTickTime: TICK_MS };
   await Promise.all(members.map((name) => cluster.start(name, node)));
   await cluster.until(converged, { withinMs: 60_000 });
+  // The other nodes send each other a heartbeat each second. Only the connections of a hidden node are idle,
+  // and need ticks.
+  const hidden = await cluster.start('hidden@hidden.sim', {
+    hidden: true,
+    discovery: {},
+    netTickTime: TICK_MS,
+  });
+  await cluster.run(Promise.all(members.map((name) => hidden.connect(name))));
+  members.push(hidden.name);
   for (let turn = 0; turn < 6; turn++) {
     const paused = members[random.between(0, members.length - 1)]!;
     cluster.pause(paused);
@@ -489,6 +534,7 @@ export const PROPERTIES = noticingAssertions({
   simultaneousDialsConnect,
   clustersSurviveRestarts,
   partitionsHeal,
+  stalledConnectionsAreReplaced,
   portMapperOutagesEnd,
   crashedNodesAreRemoved,
   pausedNodesStayConnected,

@@ -77,6 +77,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "return silent || (this.#hidden && !heard) ? 'tick' : 'nothing';",
     replace: "return 'nothing';",
     caughtBy: 'pausedNodesStayConnected',
+    likelySeed: 2,
   },
   {
     bug: 'any digest is accepted as proof of the cookie',
@@ -331,8 +332,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'durable/entity/placement/host-machine.ts',
     find: "this.do({ type: 'renew connection', node });",
     replace: 'void node;',
-    caughtBy: 'splitEntitiesMerge',
-    likelySeed: 10,
+    caughtBy: 'stalledConnectionsAreReplaced',
   },
   {
     bug: 'nodes do not answer the first heartbeat of a new node',
