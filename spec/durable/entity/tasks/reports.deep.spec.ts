@@ -408,7 +408,7 @@ describe('the outbox', () => {
           throw isRefusal ? new ReplyError('no') : new Error('a bug');
         },
         start: () => task.start(),
-        remind: () => void self.alarm(SECOND),
+        remind: () => void self.alarm({ in: SECOND }),
       };
     });
     await using w = await world([Shop], [Bank]);
