@@ -164,6 +164,13 @@ it('a worker that refuses calls still takes casts and messages, which streams co
   await Promise.all(passed);
 });
 
+it('a worker that refuses calls still takes one without data, which may answer the others', async () => {
+  const node = await startSmall();
+  await using pool = await openGates(node);
+  const client = node.client(pool.pids()[0]!);
+  expect(await Promise.all([client.defer(new Uint8Array(2 * MIB)), client.release()])).toContain('released');
+});
+
 it('a worker that ends with calls to its pid makes room', async () => {
   const node = await startSmall();
   await using ended = await openGates(node);

@@ -247,7 +247,7 @@ export function unpack(packed: Packed): unknown {
   return packed.value;
 }
 
-const canChange = (value: unknown): boolean =>
+export const canChange = (value: unknown): boolean =>
   Object(value) === value && !(value instanceof Pid || value instanceof Atom);
 
 /**

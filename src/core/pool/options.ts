@@ -39,9 +39,9 @@ export interface PoolOptions<A = AnyActor> {
    */
   readonly queue?: {
     /**
-     * How many may wait. One more fails with a `LimitError`. So does a call, also to a worker's pid,
-     * while the copies that wait for all workers of the node take more than a quarter of the heap's limit
-     * (`--max-old-space-size`). Strings count too, and so do buffers, unless threads share them or
+     * How many may wait. One more fails with a `LimitError`. So does a call with data, also to a worker's
+     * pid, while the copies that wait for all workers of the node take more than a quarter of the heap's
+     * limit (`--max-old-space-size`). Strings count too, and so do buffers, unless threads share them or
      * `transfer()` moves them. Up to 64 KiB can always wait for each pool, and for the pids of each worker.
      * @default 100000
      */

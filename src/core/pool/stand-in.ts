@@ -146,6 +146,7 @@ export class StandIn implements Behaviour {
 
   /** Passes on what a subscriber gets. The port has no limit of its own. */
   takeValue(message: unknown): void {
+    // A call to the subscriber may be dropped below.
     this.#release(message);
     if (isNotice(message)) this.handle(message);
     else if (this.#portBytes > BUFFER_BYTES) this.#dropped += 1;

@@ -4,7 +4,7 @@
  */
 import { LimitError } from '../errors.ts';
 import { type ProcessSystem, sizeOf } from '../process/index.ts';
-import { isCopiedWhole } from './messages.ts';
+import { canChange, isCopiedWhole } from './messages.ts';
 import { describeCall } from './task.ts';
 import { markedIn } from './transfer.ts';
 
@@ -40,10 +40,11 @@ export class WaitingCopies {
   add(method: string | undefined, given: Values, isMapped = false): Copy {
     const { copiedBytes, heapBytes } = this.#system;
     const isFull = copiedBytes > HEAP_SHARE * heapBytes && this.#bytes > OWN_BYTES;
-    if (isFull && !isMapped)
+    // A call without data, such as `flush()`, may be the one that makes room.
+    if (isFull && !isMapped && given.some((one) => typeof one === 'string' || canChange(one)))
       throw new LimitError(
         'queue.max',
-        `${method === undefined ? 'a call' : describeCall(method, given)} was refused: the queue is full (each call that waits for a worker has a copy of its data, and the node's copies take ${Math.round(copiedBytes / 2 ** 20)} MiB, over a quarter of the heap). Use pool.map(), give data that all tasks need to the pool's option args, or await some calls before you make more`,
+        `${method === undefined ? 'a call' : describeCall(method, given)} was refused: the queue is full (each call that waits for a worker counts with all its data, and the node's calls hold ${Math.round(copiedBytes / 2 ** 20)} MiB, over a quarter of the heap). Use pool.map(), give data that all tasks need to the pool's option args, or await some calls before you make more`,
       );
     const args = this.#copy(given);
     let counted = 0;

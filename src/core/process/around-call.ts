@@ -31,10 +31,10 @@ export interface IncomingCall {
  * has ended, even if the middleware times out earlier. Elixir can attach a context only with
  * `Beamish.Entity`: a `GenServer.call` has none, and a refusal gives it `{:error, message}`.
  *
- * From an entity with `state`, `next()` gives a copy of the result's plain data, and the receipt of an
- * idempotency key keeps the original. From other actors it gives the method's own object, so copy that before
- * you change it. The answer of a deferred reply or of `task.run()` comes after the method's end, so
- * middleware gets it only when a call is repeated. Remove secrets from such an answer where you make it.
+ * From a pool, or an entity with `state`, `next()` gives a copy of the result's plain data, and the receipt
+ * of an idempotency key keeps the original. From other actors it gives the method's own object, so copy that
+ * before you change it. Except from a pool, middleware gets the answer of a deferred reply or of `task.run()`
+ * only when a call is repeated. So remove secrets from such an answer where you make it.
  *
  * Actors see the `AsyncLocalStorage` stores with which `startNode()` was called. A store that you set around
  * `next()` reaches the method, its generator, the listeners of its `callSignal`, and all work that it starts,

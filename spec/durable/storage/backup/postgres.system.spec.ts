@@ -135,7 +135,7 @@ describe('with PostgreSQL', needs('PostgreSQL'), () => {
         VALUES ('crashed', 'crashed@host', 1, '["cart"]', 1, now() + interval '1 day')`,
       ],
       [
-        'such a row, and a statement_timeout under its lease',
+        'a crashed node, and a statement_timeout under its lease',
         `INSERT INTO beamish.hosts (run, node, creation, entities, number, renewed_at)
         VALUES ('crashed', 'crashed@host', 1, '[]', 1, now());
         DO $$ BEGIN EXECUTE format('ALTER DATABASE %I SET statement_timeout = 1900', current_database()); END $$`,
