@@ -247,7 +247,7 @@ export function unpack(packed: Packed): unknown {
   return packed.value;
 }
 
-export const canChange = (value: unknown): boolean =>
+export const needsCopy = (value: unknown): boolean =>
   Object(value) === value && !(value instanceof Pid || value instanceof Atom);
 
 /**
@@ -261,7 +261,7 @@ export function snapshot(
   isolation: Isolation,
   moves = isolation === 'thread',
 ): readonly unknown[] {
-  if (!args.some(canChange)) return args;
+  if (!args.some(needsCopy)) return args;
   // A string cannot change, so it needs no copy.
   const objects = args.map((one) => (typeof one === 'string' ? '' : one));
   // An OS process shares no memory, but `structuredClone` would.

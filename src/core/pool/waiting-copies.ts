@@ -4,7 +4,7 @@
  */
 import { LimitError } from '../errors.ts';
 import { type ProcessSystem, sizeOf } from '../process/index.ts';
-import { canChange, isCopiedWhole } from './messages.ts';
+import { isCopiedWhole, needsCopy } from './messages.ts';
 import { describeCall } from './task.ts';
 import { markedIn } from './transfer.ts';
 
@@ -41,20 +41,24 @@ export class WaitingCopies {
     const { copiedBytes, heapBytes } = this.#system;
     const isFull = copiedBytes > HEAP_SHARE * heapBytes && this.#bytes > OWN_BYTES;
     // A call without data, such as `flush()`, may be the one that makes room.
-    if (isFull && !isMapped && given.some((one) => typeof one === 'string' || canChange(one)))
+    if (isFull && !isMapped && given.some((one) => typeof one === 'string' || needsCopy(one)))
       throw new LimitError(
         'queue.max',
         `${method === undefined ? 'a call' : describeCall(method, given)} was refused: the queue is full (each call that waits for a worker counts with all its data, and the node's calls hold ${Math.round(copiedBytes / 2 ** 20)} MiB, over a quarter of the heap). Use pool.map(), give data that all tasks need to the pool's option args, or await some calls before you make more`,
       );
     const args = this.#copy(given);
-    let counted = 0;
-    const count = (bytes: number): void => {
-      this.#bytes += bytes - counted;
-      this.#system.copiedBytes += bytes - counted;
-      counted = bytes;
+    let bytes = isMapped ? 0 : sizeOfCopy(args);
+    this.#count(bytes);
+    const release = (): void => {
+      this.#count(-bytes);
+      bytes = 0;
     };
-    if (!isMapped) count(sizeOfCopy(args));
-    return { args, release: () => count(0) };
+    return { args, release };
+  }
+
+  #count(bytes: number): void {
+    this.#bytes += bytes;
+    this.#system.copiedBytes += bytes;
   }
 }
 

@@ -16,7 +16,7 @@ export class CannotConnectError extends Error {
   }
 }
 
-/** Its message has a script, so it keeps its lines. */
+/** An error whose message has a shell script. `errorLine` keeps the lines of that message. */
 export class ScriptError extends Error {}
 
 export function exitCode(error: unknown): 1 | 2 | 3 {
