@@ -111,7 +111,7 @@ it('a task that is withdrawn from a stopped worker keeps its arguments', async (
   order.id = 2;
   controller.abort();
   await Promise.all([stopped, noted]);
-  expect(await pool.client().seen()).toMatchObject([{ id: 1, bytes: { length: LARGE } }]);
+  expect(await pool.client().seen()).toEqual([{ id: 1, bytes: Buffer.alloc(LARGE) }]);
 });
 
 it('a task that finds its actor ended keeps its arguments', async () => {
