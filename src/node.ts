@@ -671,13 +671,14 @@ export class Node {
    * from before the option `index` are indexed. With other storage backends, a query reads states until its
    * page is full. A custom backend is read by the nodes that host the entity, so one of them must be
    * connected. In a network partition, such a read can end the key's process on the other side, as a call
-   * would. A key that cannot start, because its value is damaged or its `upgrade` fails, is left out.
+   * would.
    *
    * Take `after` from the end of the previous page: backends differ in the order of emoji, and `postgres()`
    * with `where` does not sort keys that agree in their first 200 characters. Many such keys, or keys with
    * half of a surrogate pair, make a page slower.
    *
    * @throws OptionsError if the entity has no `storage` or is a singleton, or an option is wrong
+   * @throws Error if it must read a state that is damaged, has a newer `version`, or fails in `upgrade`
    * @example
    * ```ts
    * import { entity, memory, startNode } from 'beamish';
@@ -698,11 +699,11 @@ export class Node {
 
   /**
    * Returns the stored states of an entity, filtered and sorted, in pages. The rows and their order are the
-   * same with each storage backend. It starts no key, and reads the storage as `entityKeys()` does. In a
-   * rolling deploy, a state of a newer `version` is returned as it is.
+   * same with each storage backend. It starts no key, and reads the storage as `entityKeys()` does.
    *
    * @throws OptionsError if the entity lacks the index for the query, which the error shows, or an option is
    *   wrong, such as a cursor of another query
+   * @throws Error if it must read a state that is damaged, has a newer `version`, or fails in `upgrade`
    * @example
    * ```ts
    * import { entity, memory, startNode } from 'beamish';

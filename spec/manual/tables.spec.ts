@@ -86,7 +86,7 @@ it('a cursor gives the next page', async () => {
   expect([page.length, page[0].key, keysOf(next)]).toEqual([50, '52', ['1', '0']]);
 });
 
-it('a range without from includes null', async () => {
+it('a range leaves out null', async () => {
   const Invoice = entity('invoice', { state: { dueAt: null, total: 0 }, index: ['dueAt'] }, (self) => ({
     set: (dueAt) => (self.state = { dueAt, total: 1 }),
   }));
@@ -95,7 +95,7 @@ it('a range without from includes null', async () => {
   for (const [key, dueAt] of Object.entries({ draft: null, late: now - 1, today: now }))
     await cluster.run(node.client(Invoice(key)).set(dueAt));
 
-  const { wrong, overdue } = await cluster.run(runFragment("orderBy: 'dueAt'", { node, Invoice, now }));
+  const { overdue } = await cluster.run(runFragment("orderBy: 'dueAt'", { node, Invoice, now }));
 
-  expect([keysOf(wrong), keysOf(overdue)]).toEqual([['draft', 'late'], ['late']]);
+  expect(keysOf(overdue)).toEqual(['late']);
 });

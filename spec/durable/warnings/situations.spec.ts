@@ -103,22 +103,6 @@ it('COMMITTED_MESSAGE_LOST names a key whose message to an alias on another node
   expect(lines).toEqual([naming('COMMITTED_MESSAGE_LOST', /room\/tea/)]);
 });
 
-it('QUERY_READS_NEWER_VERSION names the key and both versions', async () => {
-  await using cluster = new SimCluster({ seed: 1, record: false });
-  const { log, lines } = warnings();
-  const storage = memory();
-  const roomOf = (options) =>
-    entity('room', { state: { seats: 0 }, index: ['seats'], ...options }, (self) => ({
-      add: () => ++self.state.seats,
-    }));
-  const Newer = roomOf({ version: 2, upgrade: (old) => old });
-  const host = await cluster.start('a@a.sim', { entities: [Newer], storage });
-  await cluster.run(host.client(Newer('tea')).add());
-  const reader = await cluster.start('b@b.sim', { storage, log });
-  expect(await cluster.run(reader.entityStates(roomOf({}), { orderBy: 'seats' }))).toHaveLength(1);
-  expect(lines).toEqual([naming('QUERY_READS_NEWER_VERSION', /room\/tea.*version 2.*version 1/)]);
-});
-
 it('STORAGE_FILE_CONFLICT names a file that was deleted under its running key', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'beamish-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));

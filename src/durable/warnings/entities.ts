@@ -283,16 +283,15 @@ export const ENTITY_WARNINGS = {
   // ---- Searches and indexes ----
 
   /**
-   * A search, or the build of an index, has left out a key whose state it cannot read, so results may lack
-   * that key. Usually the stored value is damaged, or the option `upgrade` has thrown. Fix the error that the
-   * line shows, or restore or remove the key.
+   * A search for tasks, a list on the dashboard or the build of an index has left out a key whose state it
+   * cannot read. Queries that may need that key fail. Its value is damaged or has a newer `version`, or the
+   * option `upgrade` has thrown. Fix the error that the line shows, or restore or remove the key.
    */
   SEARCH_SKIPPED_KEY: ['warn', 'process', 'minute'],
   /**
    * An ordered query reads all keys of an entity, which is slow, because 1,000 or more keys are missing from
    * the index. Let this node write to the storage, so that it can index them. During a rolling deploy, nodes
-   * with older code keep writing such keys, so finish the deploy. Keys that cannot start stay unindexed until
-   * you repair them.
+   * with older code keep writing such keys, so finish the deploy.
    */
   QUERY_FULL_SCAN: ['warn', 'process', 'hour'],
   /**

@@ -116,18 +116,6 @@ export const KEY_WARNINGS = {
    */
   TABLE_READ_BLOCKS_WRITES: ['warn', 'process', 'hour'],
   /**
-   * Code has listed a table with `reverse` and `after: null`. `null` is the lowest key of a table, so the
-   * list is empty. For the first page, write `after: cursor ?? undefined`.
-   */
-  TABLE_LIST_AFTER_NULL: ['warn', 'process', 'hour'],
-  /**
-   * `entityStates()` or `table.list()` with `to` has returned a row only because `null` sorts below all other
-   * values. For example, an invoice without a due date counts as overdue. In a query, `undefined` and values
-   * that cannot be sorted count as `null`. To leave these rows out, add the lowest real value, as in
-   * `from: 0`, or `from: ['open', 0]` for arrays. If you want them, write `null` in its place.
-   */
-  RANGE_INCLUDES_NULL: ['warn', 'process', 'hour'],
-  /**
    * An entity with `self.onSave()` has saved a state that lacks its feed. Readers get only saved events, so
    * they get none. Let the function of `self.onSave()` return `feed.state()` too.
    */
@@ -138,20 +126,9 @@ export const KEY_WARNINGS = {
    */
   FEED_GROWS_UNBOUNDED: ['warn', 'process', 'hour'],
   /**
-   * Code has read a feed from a position that the feed has dropped or lost, for example in a removal or a
-   * restore. So the page lacks events. With `before`, let the reader begin again without it. With `after`,
-   * use `feed.since()`, which tells its reader of a gap, or raise `keep`.
-   */
-  FEED_PAGE_INCOMPLETE: ['warn', 'process', 'hour'],
-  /**
-   * A query has read a state that code with a higher `version` has stored. The state is returned as it is
-   * stored, so its fields and its place in the order may be wrong. Update the node that makes the query.
-   */
-  QUERY_READS_NEWER_VERSION: ['warn', 'process', 'hour'],
-  /**
-   * A field by which queries sort has a value of an unusual type, or a query's `from` or `to` has another
-   * type than the field's default. Values are sorted by type first, and a value that cannot be sorted counts
-   * as `null`. Use one sortable type for that field in all keys and queries.
+   * A field by which queries sort has a value of an unusual type. Values are sorted by type first, and a
+   * query with `from` or `to` fails at such a value. One that cannot be sorted, such as `NaN`, counts as
+   * `null`. Store one sortable type in that field for all keys.
    */
   ORDERED_FIELD_WRONG_TYPE: ['warn', 'process', 'hour'],
 

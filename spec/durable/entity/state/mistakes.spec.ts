@@ -82,24 +82,6 @@ it("a task's update after its removal of the key makes the run stuck", async () 
   expect(lab.log).toContainEqual(expect.stringContaining('has changed self.state.balance after'));
 });
 
-it.each<[Any[], object, boolean]>([
-  [[null, 5], { to: 10 }, true],
-  [[null, 5], { to: 10, reverse: true }, true],
-  [[[null, 'a']], { to: [10] }, true],
-  [[['open', null]], { prefix: ['open'], to: ['open', 10] }, true],
-  [[['open', null]], { from: ['open'], to: ['open', 10] }, true],
-  [[['open', null]], { from: ['open', null], to: ['open', 10] }, false],
-  [[[null, 'a']], { prefix: [null], to: [10] }, false],
-  [[[5, null]], { to: [10, 'a'] }, false],
-  [[null, 5], { from: null, to: 10 }, false],
-  [[null, 5], {}, false],
-])('a list of the keys %j with %j warns of null: %s', async (keys, options, warns) => {
-  const lab = await accountLab();
-  await lab.run((self) => keys.map((key) => self.table('t').set(key, 1)));
-  expect(await lab.run((self) => self.table('t').list(options))).toHaveLength(keys.length);
-  expect(lab.log).toEqual(warns ? [expect.stringMatching(/table "t".*null sorts below/)] : []);
-});
-
 it("a step's feed.state() lacks the events of a running handler", async () => {
   const seen: unknown[] = [];
   const look = (self: Self) => sleep(200).then(() => seen.push(...self.feed('f').state().events));
@@ -127,9 +109,9 @@ it('a removal after the start of a task is refused', async () => {
 
 const cluster = useCluster({ seed: 1 });
 
-async function ordersWith(options: object, stored: object[], version = 1) {
+async function ordersWith(options: object, stored: object[]) {
   const storage = memory();
-  for (const [at, state] of stored.entries()) await states(storage).put(`order/${at}`, state, { version });
+  for (const [at, state] of stored.entries()) await states(storage).put(`order/${at}`, state);
   const state = { city: '', cents: 0, at: new Date(0) };
   const Order = entity('order', { state, index: ['at'], ...options }, (self) => ({ read: () => self.state }));
   return { Order, storage, node: await cluster.start('a@a.sim', { entities: [Order], storage }) };
@@ -139,19 +121,14 @@ const warnings = () => String(cluster.timeline).match(/log warn process.*/g) ?? 
 it.each<[string, (saved: Any) => object]>([
   ['returns only the new field', ({ town }) => ({ city: town })],
   ['deletes it from its argument', (saved) => (delete saved.cents ? { ...saved, city: saved.town } : {})],
-])(
-  'a key refuses to load, and queries leave it out, if it has a value and upgrade %s',
-  async (_, upgrade) => {
-    const stored = [5, 0].map((cents) => ({ town: 'Ulm', cents, at: new Date(0) }));
-    const { node, Order, storage } = await ordersWith({ version: 2, upgrade, index: ['cents'] }, stored);
-    await expect(cluster.run(node.client(Order('0')).read())).rejects.toThrow(
-      'has omitted cents for order/0',
-    );
-    expect(await cluster.run(node.client(Order('1')).read())).toMatchObject({ city: 'Ulm', cents: 0 });
-    expect(await cluster.run(node.entityKeys(Order, { where: { cents: 0 } }))).toEqual(['1']);
-    expect(await states(storage).show('order/0')).toMatchObject({ version: 1, state: stored[0] });
-  },
-);
+])('a key refuses to load, and fails queries, if it has a value and upgrade %s', async (_, upgrade) => {
+  const stored = [5, 0].map((cents) => ({ town: 'Ulm', cents, at: new Date(0) }));
+  const { node, Order, storage } = await ordersWith({ version: 2, upgrade, index: ['cents'] }, stored);
+  await expect(cluster.run(node.client(Order('0')).read())).rejects.toThrow('has omitted cents for order/0');
+  expect(await cluster.run(node.client(Order('1')).read())).toMatchObject({ city: 'Ulm', cents: 0 });
+  await expect(cluster.run(node.entityKeys(Order, { where: { cents: 0 } }))).rejects.toThrow('order/0');
+  expect(await states(storage).show('order/0')).toMatchObject({ version: 1, state: stored[0] });
+});
 
 it.each<[string, (saved: Any) => object, boolean]>([
   ['forgets it', ({ cents }) => ({ cents }), true],
@@ -178,13 +155,10 @@ it('an upgrade without a version is logged', async () => {
   expect(warnings()).toEqual([expect.stringMatching(/upgrade of order.*\[UPGRADE_NEVER_RUNS\]/)]);
 });
 
-it.each([
-  ['a newer version', { at: new Date(1) }, 2, 'with version 2'],
-  ['a string among dates', { at: '2026-01-01' }, 1, 'sorted by type first'],
-])('a query that reads %s is logged', async (_, state, version, text) => {
-  const { node, Order } = await ordersWith({}, [state], version);
+it('a query that reads a string among dates is logged', async () => {
+  const { node, Order } = await ordersWith({}, [{ at: '2026-01-01' }]);
   await cluster.run(node.entityStates(Order, { orderBy: 'at' }));
-  expect(warnings()).toEqual([expect.stringContaining(text)]);
+  expect(warnings()).toEqual([expect.stringContaining('sorted by type first')]);
 });
 
 it('a cursor is refused after its field has got another type', async () => {

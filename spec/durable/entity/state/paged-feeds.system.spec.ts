@@ -40,18 +40,21 @@ describe.each([false, true])('feed.read() with paged: %s', (paged) => {
     await lab.run((self) => self.remove());
     await lab.push(11, 20);
     expect(await lab.read({ before: position })).toEqual([]);
-    expect(lab.log).toEqual([expect.stringMatching(/before .5@.*begin again.*\[FEED_PAGE_INCOMPLETE\]/)]);
+    expect((await lab.entries({ after: position }))[0]).toMatchObject({ event: 11, missed: 1 });
   });
 
-  it('logs a gap after a position', async () => {
+  it('counts the dropped events after a position in its first entry', async () => {
     const lab = await feedLab({ paged, keep: 3 });
     await lab.push(1, 2);
     const [first, second] = await lab.entries();
     await lab.push(3, 5);
     for (const after of [undefined, 0, second.position]) expect(await lab.read({ after })).toEqual([3, 4, 5]);
+    const missed = async (after: unknown) => (await lab.entries({ after })).map((entry: Any) => entry.missed);
+    for (const after of [undefined, second.position]) expect((await missed(after)).join()).toBe(',,');
+    expect(await missed(first.position)).toEqual([1, undefined, undefined]);
+    await lab.push(6, 9);
+    expect(await missed(first.position)).toEqual([5, undefined, undefined]);
     expect(lab.log).toEqual([]);
-    expect(await lab.read({ after: first.position })).toEqual([3, 4, 5]);
-    expect(lab.log).toEqual([expect.stringMatching(/after .1@.*gap.*\[FEED_PAGE_INCOMPLETE\]/)]);
   });
 
   it('gives the kept events between two positions, also in a new process', async () => {
@@ -82,7 +85,7 @@ describe.each([false, true])('feed.read() with paged: %s', (paged) => {
     ];
     for (const _ of ['warm', 'cold']) {
       for (const [options, events] of cases)
-        expect([options, await lab.entries(options)]).toEqual([
+        expect([options, await lab.entries(options)]).toMatchObject([
           options,
           events.map((event) => ({ event, position: at(event) })),
         ]);
@@ -334,6 +337,6 @@ describe('a reader of a paged feed', () => {
       [1],
       [],
     ]);
-    expect(lab.log).toHaveLength(2);
+    expect(await lab.entries({ after: position, limit: 1 })).toMatchObject([{ missed: 1 }]);
   });
 });

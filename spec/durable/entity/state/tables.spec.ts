@@ -123,6 +123,56 @@ describe('a list', () => {
     expect(found).toEqual([[null, 1], [], [1]]);
   });
 
+  it('begins with its first page after a cursor of null, unless that is the key of one of its rows', async () => {
+    const lab = await tablesLab();
+    const first = (options: object) => lab.run((self) => keys(self, { after: null, limit: 2, ...options }));
+    await lab.run(fill([1, 2, 3]));
+    expect(await first({})).toEqual([1, 2]);
+    expect(await first({ reverse: true })).toEqual([3, 2]);
+    await lab.run(fill([null]));
+    expect(await first({ reverse: true })).toEqual([]);
+    expect(await first({ reverse: true, from: 0 })).toEqual([3, 2]);
+    expect(lab.log).toEqual([]);
+  });
+
+  it.each<[Any[], object, number[]]>([
+    [[null, 5], { to: 10 }, [1]],
+    [[null, 5], { from: null, to: 10 }, [0, 1]],
+    [['meta', [], [null, 'a'], [5, null]], { to: [10, 'a'] }, [0, 1, 3]],
+    [[[null, 'a']], { from: [null], to: [10] }, [0]],
+    [[[null, 'a']], { prefix: [null], to: [10] }, [0]],
+    [[['b'], ['b', null], ['b', 5]], { prefix: ['b'], to: ['b', 10] }, [0, 2]],
+    [
+      [
+        ['a', null],
+        ['b', null],
+        ['b', 5],
+      ],
+      { to: ['b', 10] },
+      [0, 2],
+    ],
+    [[['b', null]], { from: ['b', null], to: ['b', 10] }, [0]],
+    [[['b', null, 1]], { to: ['b', null, 2] }, [0]],
+  ])('of %j with %j has no key that only a null puts below to', async (all, options, wanted) => {
+    const lab = await tablesLab();
+    const both = (self: Self) =>
+      Promise.all([false, true].map((reverse) => keys(self, { ...options, reverse, limit: wanted.length })));
+    const found = wanted.map((at) => all[at]);
+    const unstored = await lab.run((self) => {
+      fill(all)(self);
+      return both(self);
+    });
+    expect(unstored).toEqual([found, found.toReversed()]);
+    expect(await lab.run(both)).toEqual([found, found.toReversed()]);
+  });
+
+  it('does not read all the rows with null that it leaves out', async () => {
+    const lab = await tablesLab();
+    await lab.run(fill([[], ...range(1, 50).map((id) => [null, id]), [5, 0]]));
+    expect(await lab.run((self) => keys(self, { to: [10], limit: 2 }))).toEqual([[], [5, 0]]);
+    expect(lab.disk.reads).toHaveLength(2);
+  });
+
   it('goes on after a key that was deleted meanwhile', async () => {
     const lab = await tablesLab();
     await lab.run(fill(range(1, 5)));
@@ -420,12 +470,6 @@ describe('an error says what to do', () => {
       'stuck',
       expect.stringMatching(/cannot read the table "t"/),
     ]);
-  });
-
-  it('in the log, if a first page in reverse is empty because its cursor is null', async () => {
-    const lab = await tablesLab();
-    await lab.run((self) => self.table<number, Any>('t').list({ reverse: true, after: null }));
-    expect(lab.log).toEqual([expect.stringMatching(/cursor \?\? undefined.*\[TABLE_LIST_AFTER_NULL\]/)]);
   });
 
   it('if an entity with merge asks for rows', async () => {

@@ -300,9 +300,12 @@ export interface StateQuery<E extends AnyEntity = AnyEntity, Field extends Order
    * option. A page reads all keys whose values begin with the same 1 KB as one of its rows.
    */
   readonly orderBy?: Field | undefined;
-  /** The lowest value of the field of `orderBy`. It is included, also with `reverse`. */
+  /**
+   * The lowest value of the field of `orderBy`. It is included, also with `reverse`. A query fails if a bound
+   * has another type than the field's default, or than a stored value other than `null`.
+   */
   readonly from?: BoundOf<E, NoInfer<Field>> | undefined;
-  /** The values of the field of `orderBy` are below this one, also with `reverse`. That includes `null`. */
+  /** The values are below this one, also with `reverse`. To get `null` too, add `from: null`. */
   readonly to?: BoundOf<E, NoInfer<Field>> | undefined;
   /** Whether the highest row comes first. @default false */
   readonly reverse?: boolean | undefined;

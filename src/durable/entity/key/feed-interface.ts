@@ -78,6 +78,8 @@ export interface FeedEntry<T> {
   readonly event: T;
   /** For `before`, `after` and `since()`. */
   readonly position: string;
+  /** Only in the first entry after a gap: what a reader of `since(after)` would count in its `missed`. */
+  readonly missed?: number;
 }
 
 /** A numbered list of events in the saved state of an entity. Made by `self.feed()`. */
@@ -102,9 +104,9 @@ export interface Feed<T> {
    * ```
    *
    * An `after` that is undefined or null also asks for the oldest, unless the options have a `before` too. So
-   * does one that the feed has dropped, or has lost in a removal or a restore. A lost `before` gives only the
-   * events that are known to precede it. With `state`, it sees what a read of a table would. With `onSave`,
-   * it sees the saved events.
+   * does one that the feed has dropped, or has lost in a removal or a restore, and the first entry then has
+   * `missed`. A lost `before` gives only the events that are known to precede it. With `state`, it sees what
+   * a read of a table would. With `onSave`, it sees the saved events.
    *
    * @throws ReplyError if `before` or `after` is no position, LimitError if the events would take over a
    *   third of the heap

@@ -18,7 +18,6 @@ import {
   checkOptions,
   checkPlain,
   show,
-  showName,
   wrongOption,
 } from '../../../core/checks.ts';
 import { ReplyError } from '../../../core/errors.ts';
@@ -88,7 +87,13 @@ export interface Selection {
   readonly to: number;
   readonly after: Position;
   readonly before: Position;
+  /** As in a reader that begins at `after`. */
+  readonly missed: number;
 }
+
+/** Lets the first entry tell of the gap before it. */
+export const withMissed = <T>(entries: FeedEntry<T>[], missed: number): FeedEntry<T>[] =>
+  missed > 0 && entries.length > 0 ? entries.with(0, { ...entries[0]!, missed }) : entries;
 
 export type ReadOptions = NonNullable<Parameters<Feed<unknown>['read']>[0]>;
 
@@ -213,7 +218,8 @@ export class EventFeed<T> implements Feed<T> {
   }
 
   read(options: ReadOptions = {}): Promise<FeedEntry<T>[]> {
-    return Promise.resolve(this.inMemory(this.select(this.saved, options)));
+    const selection = this.select(this.saved, options);
+    return Promise.resolve(withMissed(this.inMemory(selection), selection.missed));
   }
 
   /** Checks the options of a `read()`, and chooses its events. @param last - the last one that it may see */
@@ -226,14 +232,14 @@ export class EventFeed<T> implements Feed<T> {
     const end = parse('before', before ?? last + 1);
     const oldest = Math.max(this.oldest, last - this.keep + 1);
     const isEndLost = end[1] !== '' && this.shared(...end) < end[0];
-    let from = Math.max(oldest, this.shared(...start) + 1);
+    const shared = this.shared(...start);
+    let from = Math.max(oldest, shared + 1);
     let to = Math.min(last, isEndLost ? this.shared(...end) : end[0] - 1);
-    if (isEndLost) this.warnOfGap('before', before);
-    if (after && (this.shared(...start) < start[0] || start[0] + 1 < oldest)) this.warnOfGap('after', after);
+    const missed = after ? from - shared - 1 + (shared < start[0] ? 1 : 0) : 0;
     const isForward = (after ?? undefined) !== undefined || ('after' in options && !('before' in options));
     if (isForward) to = Math.min(to, from + limit - 1);
     else from = Math.max(from, to - limit + 1);
-    return { from, to, after: start, before: end };
+    return { from, to, after: start, before: end, missed };
   }
 
   /** Returns those of the selected events that are in memory. */
@@ -242,20 +248,6 @@ export class EventFeed<T> implements Feed<T> {
     for (let number = Math.max(from, this.first); number <= to; number += 1)
       entries.push({ event: this.eventAt(number), position: this.positionOf(number) });
     return entries;
-  }
-
-  warnOfGap(option: 'before' | 'after', position: unknown): void {
-    if (this.owner.life === undefined) return;
-    const result = option === 'before' ? 'leaves out the events that may be newer' : 'has a gap';
-    warn(this.owner.life, {
-      code: 'FEED_PAGE_INCOMPLETE',
-      per: option,
-      what: `has read a feed ${option} ${showName(position)}, which the feed has dropped or lost, as in a removal or a restore. So the page ${result}`,
-      cure:
-        option === 'before'
-          ? 'Let the reader begin again without before'
-          : 'Use feed.since(), which tells its reader of a gap in missed. If the events were dropped, raise keep',
-    });
   }
 
   /** The events up to this number are saved. */

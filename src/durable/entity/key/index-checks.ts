@@ -1,8 +1,6 @@
 /** Checks the option `index` of an entity, and the options of `entityKeys` and `entityStates`. */
 import { checkInteger, checkOptions, checkPlain, show, wrongOption } from '../../../core/checks.ts';
 import { OptionsError } from '../../../core/errors.ts';
-import type { Logger } from '../../../core/platform/logger.ts';
-import { isDate } from '../../../core/term/built-ins.ts';
 import { encodeValue } from '../../storage/formats/key-order.ts';
 import type { Definition } from './definition.ts';
 import { COMPARABLE, fieldsOf, type Order, textOf, type Where } from './indexed-fields.ts';
@@ -98,25 +96,6 @@ export function checkOrderedQuery(definition: Definition, query: OrderedQuery): 
     'orderBy',
     `orderBy: ${name} has no index for this query. Give the entity the option index: [${isComposite ? `[${fields}]` : fields}]${others}`,
   );
-}
-
-/** A default of null says nothing about the type. */
-function hasTypeOf(usual: unknown, value: unknown): boolean {
-  if (usual === null || usual === undefined) return true;
-  if (!Array.isArray(usual)) return isDate(usual) ? isDate(value) : typeof value === typeof usual;
-  return Array.isArray(value) && value.every((part, at) => hasTypeOf(usual[at], part));
-}
-
-/** The order has all types, so a bound of an unusual one is only logged. `from: null` leaves nothing out. */
-export function warnOfBounds({ name, options }: Definition, query: OrderedQuery, logger: Logger): void {
-  const { orderBy, from, to } = query;
-  for (const [option, bound] of Object.entries({ from: from ?? undefined, to })) {
-    if (bound === undefined) continue;
-    const usual = (options.state as Where)[orderBy!];
-    if (hasTypeOf(usual, bound)) continue;
-    const line = `a query of ${name} has ${option}: ${show(bound)}, but the field ${orderBy} has another type in the option state: ${show(usual)}. Values are sorted by type first, so this bound may keep all rows or none. Convert it to the type of the field`;
-    logger.report('ORDERED_FIELD_WRONG_TYPE', line, { per: `${name}.${orderBy}` });
-  }
 }
 
 const isWithin = (some: readonly string[], all: readonly string[]): boolean =>

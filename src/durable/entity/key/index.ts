@@ -13,7 +13,7 @@
  * | With which state a process starts | `survivor`, `upgrade`, `newer-keys` |
  * | The alarms of one process | `key-alarms`, `alarms`, `timetable`, `cron`, and `deaths/` for crash loops |
  * | The alarms of all keys of a host | `alarm-starts`, `failing-alarms`, `pacer`, `background-messages` |
- * | Queries | `index-checks`, `indexed-fields`, `indexed-failures`, `null-bounds`, `peeks` |
+ * | Queries | `index-checks`, `indexed-fields`, `indexed-failures`, `ranges`, `peeks` |
  */
 
 export type { KeyState } from './key-state.ts';

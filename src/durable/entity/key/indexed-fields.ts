@@ -115,11 +115,11 @@ export class Fields {
       .concat(failureTermsOf(definition.name));
   }
 
-  /** A state of a newer version, as in a rolling deploy, counts as it is. @throws Error if `upgrade` fails */
+  /** @throws Error if `upgrade` fails, or newer code has stored the state */
   #stored(key: string, envelope: Envelope): Envelope & { readonly state: Where | undefined } {
     const { name, options } = this.#definition;
     const current =
-      envelope.version >= this.#version
+      envelope.version === this.#version
         ? envelope
         : upgraded({ ...envelope, state: copyOf(envelope.state) }, options, fullKey(name, key))!;
     const { state } = current;
@@ -128,18 +128,11 @@ export class Fields {
     throw new Error(`its state is ${show(state)}, and the option state needs an object`);
   }
 
-  /** Returns the whole state, which must not be changed. @throws Error if `upgrade` fails */
+  /** Returns the whole state, which must not be changed. @throws Error if the key could not start */
   loaded(key: string, envelope: Envelope): Where {
     const { state, deleted } = this.#stored(key, envelope);
     const { options } = this.#definition;
     return options.state === undefined ? state! : withDefaults(state && { ...state }, options, deleted);
-  }
-
-  checkVersion(logger: Logger, key: string, { version }: Envelope): void {
-    if (version <= this.#version) return;
-    const { name } = this.#definition;
-    const line = `a query reads ${fullKey(name, key)} as it is stored, with version ${version}, though the code here has version ${this.#version}. Its fields and its place may be wrong: update this node`;
-    logger.report('QUERY_READS_NEWER_VERSION', line, { key: fullKey(name, key) });
   }
 
   /**
@@ -163,7 +156,12 @@ export class Fields {
   }
 
   #versionTag(version: number): string {
-    return version >= this.#version ? `${version}` : `${version}>${this.#upgradeTag}`;
+    return version === this.#version ? `${version}` : `${version}>${this.#upgradeTag}`;
+  }
+
+  /** Whether newer code has stored the rows with this signature, so that this code cannot read them. */
+  isTooNew(signature: string): boolean {
+    return Number.parseInt(signature, 10) > this.#version;
   }
 
   termsOf(where: Where): Term[] {
@@ -224,6 +222,7 @@ export class Fields {
   /** Whether rows with this signature have the terms and sort keys that this code would give them. */
   trusts(signature: string, fields: readonly string[], orders: readonly Order[]): boolean {
     if (signature === NO_STATE) return true;
+    if (this.isTooNew(signature)) return false;
     const [version, ...tags] = signature.split(' ');
     const has = (field: string): boolean =>
       Object.values(this.#tags.get(field)!).some((tag) => tags.includes(tag));

@@ -7,7 +7,7 @@
  */
 import type { FeedPosition } from '../../../core/inbox.ts';
 import { numberOf } from '../../../core/process/index.ts';
-import { type EventFeed, type Position, Reader, type ReadOptions } from '../key/feed.ts';
+import { type EventFeed, type Position, Reader, type ReadOptions, withMissed } from '../key/feed.ts';
 import type { FeedEntry } from '../key/feed-interface.ts';
 
 const EVENTS_PER_PAGE = 100;
@@ -33,10 +33,10 @@ export function readPaged<T>(
     isReplaced(feed, selection.after),
     isReplaced(feed, selection.before),
   ]).then(([older, isAfterLost, isBeforeLost]) => {
-    if (!isAfterLost && !isBeforeLost) return older.concat(inMemory);
-    const lost = isBeforeLost ? 'before' : 'after';
-    feed.warnOfGap(lost, options[lost]);
-    return isBeforeLost ? [] : readPaged(feed, Math.min(last, feed.last), { ...options, after: 0 });
+    if (isBeforeLost) return [];
+    if (!isAfterLost) return withMissed(older.concat(inMemory), selection.missed);
+    const fromOldest = readPaged(feed, Math.min(last, feed.last), { ...options, after: 0 });
+    return fromOldest.then((entries) => withMissed(entries, 1));
   });
 }
 

@@ -3,6 +3,7 @@
 import { ROWS_PER_PAGE, type RowPage } from '../../storage/contract/rows.ts';
 import { type Bounds, beyond, justAfter, narrowed } from '../../storage/formats/key-order.ts';
 import { type Entry, entriesIn, type SortedMap } from '../../storage/formats/sorted-map.ts';
+import { isIn, outsideOf } from '../key/ranges.ts';
 
 export const DELETED = Symbol('deleted');
 
@@ -16,6 +17,8 @@ export type Row = Entry<unknown>;
 export interface Listing extends Bounds {
   readonly reverse: boolean;
   readonly limit: number;
+  /** The parts of the bounds whose rows are left out. */
+  readonly gaps?: readonly Bounds[];
   /** The most rows of one page, if they may be large. */
   readonly pageRows?: number;
   /** Called with the rows of each page but the last one. If it returns true, the read ends there. */
@@ -69,7 +72,7 @@ export async function rowsIn(
   listing: Listing,
   readPage: (listing: Listing) => Promise<RowPage>,
 ): Promise<Row[]> {
-  const { reverse, limit, pageRows = ROWS_PER_PAGE } = listing;
+  const { reverse, limit, gaps = [], pageRows = ROWS_PER_PAGE } = listing;
   const found: Row[] = [];
   // The storage cannot add anything to the change of a single row.
   const [first] = entriesIn(changes, listing);
@@ -85,9 +88,9 @@ export async function rowsIn(
       last === undefined ? left : narrowed(left, reverse ? { from: last } : { to: justAfter(last) });
     const before = found.length;
     for (const row of merged(rows, entriesIn(changes, { ...covered, reverse }), reverse))
-      if (found.push(row) === limit) break;
+      if (!gaps.some((gap) => isIn(gap, row.key)) && found.push(row) === limit) break;
     if (last === undefined || listing.isEnough?.(found.slice(before))) break;
-    left = beyond(left, last, reverse);
+    left = outsideOf(gaps, beyond(left, last, reverse));
   }
   return found;
 }

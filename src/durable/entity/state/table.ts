@@ -22,8 +22,7 @@ import {
   withPrefix,
 } from '../../storage/formats/key-order.ts';
 import { storable } from '../../storage/formats/storable.ts';
-import { isBelowByNull, NULL_CURE } from '../key/null-bounds.ts';
-import { here, warn } from '../key/warnings.ts';
+import { NOT_NULL, nullGaps, outsideOf } from '../key/ranges.ts';
 import type { Access } from './access/index.ts';
 import type { Listing, Row } from './row-pages.ts';
 import { RESERVED, type Rows } from './rows.ts';
@@ -37,9 +36,15 @@ export interface ListOptions<Key extends TableKey = string> {
   readonly prefix?: (Key extends string ? string : Key extends KeyPart ? never : Bound<Key>) | undefined;
   /** The lowest key, which is included, also with `reverse`. */
   readonly from?: Bound<Key> | undefined;
-  /** The keys must be lower than this one, also with `reverse`. `null` is lower than any other value. */
+  /**
+   * The keys must be lower than this one, also with `reverse`. As in SQL, a `null` does not make a key lower:
+   * `to: [10]` leaves out `[null, 'a']`, unless you add `from: [null]`.
+   */
   readonly to?: Bound<Key> | undefined;
-  /** The key of the last row of the previous page. It need not exist any more. `null` is a key too. */
+  /**
+   * The key of the last row of the previous page. It need not exist any more. `null` gives the first page,
+   * unless the list has a row with that key.
+   */
   readonly after?: Key | undefined;
   /** Whether the highest key comes first. @default false */
   readonly reverse?: boolean | undefined;
@@ -118,11 +123,9 @@ function listingOf(options: ListOptions<TableKey>): Listing {
     ...(from !== undefined && { from: encodeKey('from', from) }),
     ...(to !== undefined && { to: encodeKey('to', to) }),
   });
-  return {
-    ...(after === undefined ? bounds : beyond(bounds, encodeKey('after', after), reverse)),
-    reverse,
-    limit,
-  };
+  const gaps = nullGaps(to, from, prefix);
+  const left = after === undefined ? bounds : beyond(bounds, encodeKey('after', after), reverse);
+  return { ...outsideOf(gaps, left), gaps, reverse, limit };
 }
 
 export function tableIn(rows: Rows, owner: TableOwner, name: string): Table<unknown, TableKey> {
@@ -131,7 +134,7 @@ export function tableIn(rows: Rows, owner: TableOwner, name: string): Table<unkn
   if (name.startsWith(RESERVED))
     throw wrongOption('name', `a name that does not begin with "${RESERVED}"`, show(name));
   const change = (apply: () => void): void => access.change(`change its table "${name}"`, apply);
-  const read = <T>(listing: Listing, result: (found: Row[]) => T): Promise<T> =>
+  const read = <T>(listing: Listing, result: (found: Row[]) => T | Promise<T>): Promise<T> =>
     access.read(`the table "${name}"`, (isLive) => {
       const found = rows.read(name, listing, isLive);
       if (!isLive) owner.tableWatcher?.reads(name, listing, found);
@@ -165,27 +168,15 @@ export function tableIn(rows: Rows, owner: TableOwner, name: string): Table<unkn
         rows.clear(name);
       }),
     list: (options = {}) => {
+      const pageOf = (found: Row[]) =>
+        found.map(({ key, value }) => ({ key: decodeKey(key), value: copyAgain(value) }));
       const listing = listingOf(options);
-      if (options.reverse && options.after === null) {
-        const what = `has listed its table "${name}" in reverse after null, which is the lowest key, so it has got no rows`;
-        warn(access.owner.life, {
-          code: 'TABLE_LIST_AFTER_NULL',
-          what,
-          site: here(),
-          cure: 'For the first page, write after: cursor ?? undefined',
-        });
-      }
-      const { prefix, from = prefix, to } = options;
-      return read(listing, (found) => {
-        const page = found.map(({ key, value }) => ({ key: decodeKey(key), value: copyAgain(value) }));
-        const lowest = page.at(listing.reverse ? -1 : 0);
-        if (lowest !== undefined && isBelowByNull(lowest.key, from, to)) {
-          const { life } = access.owner;
-          const what = `has listed its table "${name}" with the option to, and has got a key with null, because null sorts below all values`;
-          warn(life, { code: 'RANGE_INCLUDES_NULL', per: life.definition.name, what, cure: NULL_CURE });
-        }
-        return page;
-      });
+      if (!listing.reverse || options.after !== null) return read(listing, pageOf);
+      // Nothing is below null. So unless it is the key of a row, it stands for "no cursor yet".
+      const whole = listingOf({ ...options, after: undefined });
+      const ofNull = { ...whole, ...narrowed(whole, { to: NOT_NULL.from }) };
+      const isKey = read(ofNull, (found) => found.length > 0);
+      return read(whole, async (found) => ((await isKey) ? [] : pageOf(found)));
     },
   };
 }

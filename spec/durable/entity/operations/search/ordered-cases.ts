@@ -70,10 +70,39 @@ interface Query {
   limit: number;
 }
 
+/** Returns the parts of a value and a bound that decide their order, and their place in arrays. */
+function deciding(value: unknown, bound: unknown): [unknown, unknown, number?] {
+  if (!Array.isArray(value) || !Array.isArray(bound)) return [value, bound];
+  const at = bound.findIndex((part, index) => index < value.length && compare(value[index], part) !== 0);
+  return [value[at], bound[at], at];
+}
+
+function isComparable(value: unknown, bound: unknown, isFrom: boolean): boolean {
+  const [own, other] = deciding(value, bound);
+  if ((own ?? null) === null || (other ?? null) === null) return true;
+  return kindOf(own) === kindOf(other) || (isFrom && other === 0 && own instanceof Date);
+}
+
+function isBelowByNull(value: unknown, from: unknown, to: unknown): boolean {
+  const [own, , at] = deciding(value, to);
+  const isAskedFor = from === null || (Array.isArray(from) && at !== undefined && at < from.length);
+  return to !== undefined && own === null && !isAskedFor;
+}
+
+/** Returns undefined if the query must fail. */
 function expected(model: Map<string, ItemState>, { where, orderBy, from, to, reverse }: Query) {
   const sortedBy = (state: ItemState) => (orderBy ? sortable(state[orderBy]) : null);
-  const rows = [...model]
-    .filter(([, state]) => Object.entries(where).every(([field, value]) => state[field as 'owner'] === value))
+  const matching = [...model].filter(([, state]) =>
+    Object.entries(where).every(([field, value]) => state[field as 'owner'] === value),
+  );
+  const isFixed = orderBy !== undefined && orderBy in where;
+  const values = isFixed ? [where[orderBy]] : matching.map(([, state]) => sortedBy(state));
+  if (orderBy === 'status') values.push('new');
+  const lowest = from === 0 && typeof to === 'string' ? '' : from;
+  if (!values.every((one) => isComparable(one, lowest, true) && isComparable(one, to, false)))
+    return undefined;
+  const rows = matching
+    .filter(([, state]) => isFixed || !isBelowByNull(sortedBy(state), from, to))
     .filter(([, state]) => from === undefined || compare(sortedBy(state), from) >= 0)
     .filter(([, state]) => to === undefined || compare(sortedBy(state), to) < 0)
     .sort(([a, one], [b, other]) => compare(sortedBy(one), sortedBy(other)) || compare(a, b))
@@ -117,21 +146,25 @@ export function orderedCases(make: () => Storage, { lasts = true, isRich = true 
     const tooLong = fc
       .tuple(fc.constantFrom(1_022, 1_024, 4_000), textOf(['x'], 2))
       .map(([n, end]) => 'x'.repeat(n) + end);
-    const bound = fc.oneof(part, part, long, tooLong, fc.array(fc.oneof(part, tooLong), { maxLength: 2 }));
+    const mixed = fc.oneof(part, part, long, tooLong, fc.array(fc.oneof(part, tooLong), { maxLength: 2 }));
+    // A range fails among mixed types, so the other runs have one type.
+    const text = fc.option(fc.oneof(textOf([], 2), long, tooLong));
+    const number = fc.option(fc.constantFrom(-1.5, -1, 0, 2, 10));
+    const pair = fc
+      .tuple(fc.option(fc.constantFrom('a', 'b', 'x'.repeat(1_030))), number, fc.constantFrom(0, 1, 2, 2))
+      .map(([first, second, length]) => [first, second].slice(0, length));
     const odd = fc.constantFrom<unknown>({ a: 1 }, [[1]], ...(isRich ? [Number.NaN] : []));
     const status = fc.constantFrom('open', 'opened');
     const owner = fc.constantFrom<unknown>(null, 1, 'y'.repeat(5_000));
-    const state = fc.record(
-      { status, owner, at: fc.oneof(bound, bound, bound, odd) },
-      { noNullPrototype: true },
-    );
+    const state = (bound: fc.Arbitrary<unknown>) =>
+      fc.record({ status, owner, at: fc.oneof(bound, bound, bound, odd) }, { noNullPrototype: true });
     const short = textOf(lasts ? ['\ud83d'] : [], 2);
     const key = fc.oneof(
       short,
       short,
       short.map((end) => 'k'.repeat(1_600) + end),
     );
-    const order = (where: object, orderBy: string) =>
+    const orderWith = (bound: fc.Arbitrary<unknown>) => (where: object, orderBy: string) =>
       fc.record(
         {
           where: fc.record(where, { noNullPrototype: true }),
@@ -141,27 +174,30 @@ export function orderedCases(make: () => Storage, { lasts = true, isRich = true 
         },
         { requiredKeys: ['where', 'orderBy'] },
       );
-    const query = fc
-      .tuple(
-        fc.oneof(
-          fc.record({ where: fc.record({ status, owner }, { requiredKeys: [], noNullPrototype: true }) }),
-          fc.oneof(order({}, 'at'), order({ status }, 'at'), order({ status, owner }, 'at')),
-          fc.oneof(order({}, 'owner'), order({ owner }, 'status'), order({ owner }, 'owner')),
-        ),
-        fc.boolean(),
-        fc.constantFrom(1, 3, 7, Number.POSITIVE_INFINITY),
-      )
-      .map(([rest, reverse, limit]) => ({ ...rest, reverse, limit }) as Query);
-    const step = fc.record({
-      // Null removes the key.
-      writes: fc.uniqueArray(fc.tuple(key, fc.option(state)), {
-        selector: ([one]) => one,
-        minLength: 8,
-        maxLength: 16,
-      }),
-      queries: fc.array(query, { minLength: 5, maxLength: 5 }),
-    });
-    const property = fc.property(fc.array(step, { minLength: 2, maxLength: 2 }), async (steps) => {
+    const query = (order: ReturnType<typeof orderWith>) =>
+      fc
+        .tuple(
+          fc.oneof(
+            fc.record({ where: fc.record({ status, owner }, { requiredKeys: [], noNullPrototype: true }) }),
+            fc.oneof(order({}, 'at'), order({ status }, 'at'), order({ status, owner }, 'at')),
+            fc.oneof(order({}, 'owner'), order({ owner }, 'status'), order({ owner }, 'owner')),
+          ),
+          fc.boolean(),
+          fc.constantFrom(1, 3, 7, Number.POSITIVE_INFINITY),
+        )
+        .map(([rest, reverse, limit]) => ({ ...rest, reverse, limit }) as Query);
+    const step = (bound: fc.Arbitrary<unknown>) =>
+      fc.record({
+        // Null removes the key.
+        writes: fc.uniqueArray(fc.tuple(key, fc.option(state(bound))), {
+          selector: ([one]) => one,
+          minLength: 8,
+          maxLength: 16,
+        }),
+        queries: fc.array(query(orderWith(bound)), { minLength: 5, maxLength: 5 }),
+      });
+    const plans = [mixed, text, number, pair].map((bound) => fc.tuple(step(bound), step(bound)));
+    const property = fc.property(fc.oneof(...plans), async (steps) => {
       const node = await startWith(make(), Item);
       const model = new Map<string, ItemState>();
       for (const { writes, queries } of steps) {
@@ -173,6 +209,10 @@ export function orderedCases(make: () => Storage, { lasts = true, isRich = true 
         for (const [key, state] of writes) state ? model.set(key, state) : model.delete(key);
         for (const query of queries) {
           const all = expected(model, query);
+          if (all === undefined) {
+            await expect(node.entityStates(Item, query as never)).rejects.toThrow('cannot compare');
+            continue;
+          }
           for (let after: string | undefined, isFull = true; isFull;) {
             const page = await node.entityStates(Item, { ...query, after } as never);
             expect(page.map(({ key, state }) => ({ key, state }))).toEqual(all.splice(0, query.limit));
@@ -268,8 +308,6 @@ export function orderedCases(make: () => Storage, { lasts = true, isRich = true 
   it.each<[string, unknown[], object, boolean]>([
     ['all rows', [1, 'a'], {}, true],
     ['a limit', [null, 1, 2, 3, '0'], { limit: 1 }, true],
-    ['a range', [1, 'a'], { from: '' }, true],
-    ['a range that finds nothing', [1, 2], { from: '' }, true],
     ['a range of the only type', [null, 1, 2], { from: 2, limit: 1 }, false],
     ['booleans', [null, false, true], { limit: 1 }, false],
   ])('logs only mixed types in a field whose default is null: %s', async (_, values, query, isMixed) => {
@@ -281,20 +319,37 @@ export function orderedCases(make: () => Storage, { lasts = true, isRich = true 
     expect(lines).toHaveLength(isMixed ? 1 : 0);
   });
 
-  it('logs that a range without a lower bound has returned null', async () => {
+  it.each<[string, unknown[], object, string]>([
+    ['all values', [null, 1], { to: '5' }, 'item/1'],
+    ['a value above the range', [1, 2, '0'], { from: 0, to: 5, limit: 1 }, 'item/2'],
+    ['a value below the range', [true, 1], { from: 1 }, 'item/0'],
+    [
+      'an element',
+      [
+        ['a', 1],
+        ['b', 1],
+        ['c', 1],
+      ],
+      { from: ['b', '0'], to: ['b', '9'] },
+      'item/1',
+    ],
+  ])('refuses a range whose bound has another type than %s', async (_, values, query, key) => {
     const node = await startWith(make(), Item);
-    await setItems(node, openAt({ late: 5, undated: null, future: 50 }));
-    const before = log.length;
+    await setItems(node, openAt({ ...values }));
+    await expect(node.entityStates(Item, { ...OPEN, ...query })).rejects.toThrow(`which ${key} has as at`);
+  });
+
+  it('leaves null out of a range, unless the query asks for it', async () => {
+    const node = await startWith(make(), Item);
+    await setItems(node, openAt({ late: 5, undated: null, odd: {}, future: 50 }));
     const below10 = (more: object) => keysOf(node.entityStates(Item, { ...OPEN, to: 10, ...more }));
-    expect(await below10({ from: 0 })).toEqual(['late']);
-    expect(await below10({ from: null })).toEqual(['undated', 'late']);
-    expect(await below10({ reverse: true, limit: 1 })).toEqual(['late']);
+    for (const more of [{}, { from: 0 }, { limit: 1 }, { reverse: true }])
+      expect(await below10(more)).toEqual(['late']);
+    expect(await below10({ from: null })).toEqual(['odd', 'undated', 'late']);
     expect(await below10({ where: { at: null } })).toEqual(['undated']);
-    expect(log.slice(before)).toEqual([]);
-    expect(await below10({ reverse: true })).toEqual(['late', 'undated']);
-    expect(log.slice(before)).toEqual([
-      expect.stringContaining('item/undated, because null in its field at'),
-    ]);
+    await setItems(node, openAt({ late: ['eu', 5], undated: ['eu', null], odd: ['eu'], future: ['eu', 50] }));
+    expect(await below10({ from: ['eu'], to: ['eu', 10], limit: 2 })).toEqual(['odd', 'late']);
+    expect(await below10({ from: ['eu', null], to: ['eu', 10] })).toEqual(['undated', 'late']);
   });
 
   if (!lasts) return;

@@ -4,7 +4,7 @@ import { describe, expect, expectTypeOf, it } from 'vitest';
 import { copies, entity, memory, type StateQuery, singleton, states } from '../../../../../src/index.ts';
 import { jsonStorage } from '../../../storage/storage-backends.ts';
 import { Item, keysOf, OPEN, openAt, orderedCases, setItems } from './ordered-cases.ts';
-import { log, startWith } from './where-cases.ts';
+import { startWith } from './where-cases.ts';
 
 describe('a query of states in memory()', () => orderedCases(memory));
 describe('a query of states in copies()', () => orderedCases(() => copies(), { lasts: false }));
@@ -69,46 +69,29 @@ it('the compiler knows the state, and the type of the bounds', async () => {
   const rows = await node.entityStates(Order.with({ idleTimeout: 1 }), query);
   expectTypeOf(rows[0]?.state).toEqualTypeOf<typeof state | undefined>();
   // @ts-expect-error a number is no Date
-  expect(await node.entityStates(Order, { where: { status: 'a' }, orderBy: 'createdAt', from: 5 })).toEqual(
-    [],
-  );
+  const byNumber = node.entityStates(Order, { where: { status: 'a' }, orderBy: 'createdAt', from: 5 });
+  await expect(byNumber).rejects.toThrow('cannot compare');
 });
 
-it('a bound of another type than the default of its field is logged', async () => {
-  const logs = async (at: unknown, bounds: object): Promise<string> => {
+it('a bound of another type than the default of its field is refused', async () => {
+  const errorOf = async (at: unknown, bounds: object): Promise<string> => {
     const Code = entity('item', { state: { at }, index: [['at']] }, setup);
     const node = await startWith(memory(), Code);
-    const before = log.length;
-    for (const _ of [1, 2]) await node.entityStates(Code, { orderBy: 'at', ...bounds });
-    return log.slice(before).join('\n');
+    return await node.entityStates(Code, { orderBy: 'at', ...bounds }).then(String, String);
   };
-  expect(await logs(new Date(0), { from: 1_000 })).toMatch(
-    /^.*item .*from: 1000.*\[ORDERED_FIELD_WRONG_TYPE\]$/,
+  expect(await errorOf(new Date(0), { from: 1_000 })).toMatch(
+    /^OptionsError: from: .*item.*1000.*option state/,
   );
-  expect(await logs(new Date(0), { to: '1970' })).toContain('to: "1970"');
-  expect(await logs(0, { to: null })).toContain('to: null');
-  expect(await logs([0, ''], { from: ['5'] })).toContain('another type');
-  expect(await logs([0, ''], { from: [5], to: [6, 'a', 1] })).toBe('');
-  expect(await logs(new Date(0), { from: null, to: new Date(1) })).toBe('');
-  expect(await logs(false, { from: true })).toBe('');
-  expect(await logs(null, { from: 1 })).toBe('');
-});
-
-it.each([
-  [null, 10],
-  [undefined, new Date(10)],
-  [
-    ['eu', null],
-    ['eu', 10],
-  ],
-])('a query is logged if it returns %j as lower than %j', async (at, to) => {
-  const node = await startWith(memory(), Item);
-  await node.call(Item('a'), 'set', { at, status: 'open' });
-  const before = log.length;
-  expect(await node.entityStates(Item, { orderBy: 'at', to })).toHaveLength(1);
-  expect(log.slice(before)).toEqual([
-    expect.stringMatching(/item\/a\b.*field at\b.*\[RANGE_INCLUDES_NULL\]/),
-  ]);
+  expect(await errorOf(new Date(0), { to: '1970' })).toContain('"1970"');
+  expect(await errorOf(0, { to: new Date(1) })).toContain('cannot compare');
+  expect(await errorOf(0n, { from: 0 })).toContain('cannot compare');
+  expect(await errorOf([0, ''], { from: ['5'] })).toContain('cannot compare');
+  expect(await errorOf([0, ''], { from: [5], to: [6, 'a', 1] })).toBe('');
+  expect(await errorOf(new Date(0), { from: null, to: new Date(1) })).toBe('');
+  expect(await errorOf(new Date(0), { from: 0, to: new Date(1) })).toBe('');
+  expect(await errorOf('', { from: 0, to: '1970' })).toBe('');
+  expect(await errorOf(false, { from: true })).toBe('');
+  expect(await errorOf(null, { from: 1 })).toBe('');
 });
 
 it('a limit of 0 gives an empty page', async () => {

@@ -246,7 +246,6 @@ export function whereCases(make: () => Storage, { lasts = true, isRich = true }:
     const saved = states(storage);
     await saved.put('order/bare', { note: 'no status' });
     await saved.put('order/paid', { isPaid: true, status: 'old', customer: null });
-    await saved.put('order/newer', { status: 'paid' }, { version: 3 });
     const find = async (options: Parameters<typeof orderWith>[0], status: string) => {
       const Code = orderWith({ index: ['status'], ...options });
       const node = await startWith(storage, Code);
@@ -256,7 +255,7 @@ export function whereCases(make: () => Storage, { lasts = true, isRich = true }:
     expect(await find({ state: { ...STATE, status: 'draft' } }, 'new')).toEqual([]);
     const upgrade = (old: Partial<OrderState> & { isPaid?: boolean }) =>
       old.isPaid ? { ...old, status: 'paid' } : old;
-    expect(await find({ version: 2, upgrade }, 'paid')).toEqual(['newer', 'paid']);
+    expect(await find({ version: 2, upgrade }, 'paid')).toEqual(['paid']);
     expect(await find({ version: 2, upgrade: (old) => ({ ...old, status: 'fixed' }) }, 'fixed')).toEqual([
       'bare',
       'paid',
@@ -265,8 +264,27 @@ export function whereCases(make: () => Storage, { lasts = true, isRich = true }:
     expect(await find({}, 'old')).toEqual(['paid']);
     const failing = (old: { isPaid?: boolean }) =>
       old.isPaid ? expect.unreachable('a bug') : { ...old, status: 'paid' };
-    expect(await find({ version: 2, upgrade: failing }, 'paid')).toEqual(['bare', 'newer']);
-    expect(log.at(-1)).toMatch(/order\/paid\b.*a bug.*\[SEARCH_SKIPPED_KEY\]/);
+    await expect(find({ version: 2, upgrade: failing }, 'paid')).rejects.toThrow(/order\/paid\b.*a bug/);
+  });
+
+  it('refuses to answer with older code than that of a state, which it would misread', async () => {
+    const storage = make();
+    const Renamed = entity(
+      'order',
+      { state: { phase: 'new' }, index: ['phase'], version: 2, upgrade: (old) => old },
+      (self) => ({ set: (phase: string) => (self.state.phase = phase) }),
+    );
+    const newer = await startWith(storage, Renamed);
+    await newer.client(Renamed('a')).set('waiting');
+    await newer.stop();
+    const node = await startWith(storage, Order);
+    const error = /order\/a\b.*version 2.*version 1: update this node/;
+    for (const query of [WAITING, { where: { status: 'new' } }]) {
+      await expect(node.entityKeys(Order, query)).rejects.toThrow(error);
+      await expect(node.entityStates(Order, query)).rejects.toThrow(error);
+    }
+    await expect(node.entityStates(Order)).rejects.toThrow(error);
+    expect(await node.entityKeys(Order, { limit: 5 })).toEqual(['a']);
   });
 
   it('follows a function that upgrade calls after a reindex, which disturbs no running key', async () => {

@@ -15,20 +15,24 @@ afterAll(() => rmSync(root, { recursive: true }));
 let paths = 0;
 const newPath = (): string => join(root, `${++paths}`);
 
-async function expectDamageStaysAlone(storage: Storage, damage: () => void): Promise<void> {
+async function expectRefusalOfDamage(storage: Storage, damage: () => void): Promise<void> {
   for (const key of 'abc') await states(storage).put(`order/${key}`, WAITING.where);
   damage();
-  expect(await (await startWith(storage, Order)).entityKeys(Order, WAITING)).toEqual(['a', 'c']);
-  expect(log.at(-1)).toMatch(/order\/b\b.*\[SEARCH_SKIPPED_KEY\]/);
+  const node = await startWith(storage, Order);
+  await expect(node.entityKeys(Order, WAITING)).rejects.toThrow('a query has stopped at order/b');
+  await expect(node.entityStates(Order, WAITING)).rejects.toThrow('a query has stopped at order/b');
+  expect(await node.entityKeys(Order, { ...WAITING, after: 'b' })).toEqual(['c']);
+  expect(await searchOf(node).tasks('order', { statuses: ['stuck'] })).toEqual([]);
 }
 
 describe('a search in files()', () => {
   whereCases(() => files(newPath()));
   describe('in order', { tags: 'slow' }, () => orderedCases(() => files(newPath())));
 
-  it('leaves out a damaged key, and logs it', async () => {
+  it('fails at a damaged key, unless it looks for tasks', async () => {
     const folder = newPath();
-    await expectDamageStaysAlone(files(folder), () => writeFileSync(join(folder, 'keys/order/b'), 'junk'));
+    await expectRefusalOfDamage(files(folder), () => writeFileSync(join(folder, 'keys/order/b'), 'junk'));
+    expect(log.at(-1)).toMatch(/order\/b\b.*\[SEARCH_SKIPPED_KEY\]/);
   });
 });
 
@@ -46,10 +50,10 @@ describe('a search in sqlite()', () => {
     return database;
   }
 
-  it('leaves out a damaged key, and logs it', async () => {
+  it('fails at a damaged key, unless it looks for tasks', async () => {
     const file = newPath();
     const sql = "UPDATE entities SET state = x'c1' WHERE key = 'order/b'";
-    await expectDamageStaysAlone(sqlite(file), () => connect(file).exec(sql));
+    await expectRefusalOfDamage(sqlite(file), () => connect(file).exec(sql));
   });
 
   it('adds nothing to a database without an index and tasks', async () => {

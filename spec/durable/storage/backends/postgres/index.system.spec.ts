@@ -8,7 +8,6 @@ import { StateCodec } from '../../../../../src/durable/storage/formats/state-cod
 import { states } from '../../../../../src/index.ts';
 import { needs } from '../../../../support/needs.ts';
 import {
-  log,
   Order,
   setAll,
   startWith,
@@ -109,12 +108,12 @@ describe('a search in postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
     await query(`UPDATE ${schema}.states SET bytes = '\\xc1' WHERE key = 'd'`);
     const readOnly = `${running.server.url}?options=-cdefault_transaction_read_only%3Don`;
     const reader = await startWith(storageAt(readOnly, { schema }));
-    expect(await reader.entityKeys(Order, WAITING)).toEqual(['a', 'b', 'c']);
-    expect(log.at(-1)).toContain('a search leaves out order/d');
+    expect(await reader.entityKeys(Order, { ...WAITING, limit: 3 })).toEqual(['a', 'b', 'c']);
+    await expect(reader.entityKeys(Order, WAITING)).rejects.toThrow('stopped at order/d');
     await holding(running.server, `SELECT FROM ${schema}.states WHERE key = 'b' FOR UPDATE`);
     const node = await startWith(at(schema));
     expect(await node.entityKeys(Order, { ...WAITING, limit: 2 })).toEqual(['a', 'b']);
-    expect(await node.entityKeys(Order, { ...WAITING, after: 'b' })).toEqual(['c']);
+    expect(await node.entityKeys(Order, { ...WAITING, after: 'b', limit: 1 })).toEqual(['c']);
     expect(await query(`SELECT key FROM ${schema}.states WHERE signature = '' ORDER BY key`)).toEqual([
       { key: 'b' },
       { key: 'd' },

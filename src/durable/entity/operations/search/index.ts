@@ -82,6 +82,7 @@ export class Search {
     const source = this.#lister.matching(definition, { after, limit }, byIndex);
     const rows = await fillPage(this.#host.system.logger, definition.name, source, {
       limit,
+      isQuery: true,
       known: (one) => (one.matches || names.length === 0 ? { key: one.key } : undefined),
       pick: (key, stored) => (matches(fieldsOf(definition).loaded(key, stored), where) ? { key } : undefined),
     });
@@ -92,11 +93,13 @@ export class Search {
   async entityStates(entity: AnyEntity, query: OrderedQuery = {}): Promise<readonly StateRow[]> {
     const definition = this.#withStorage('entityStates', entity);
     if (this.#isUnchecked(entity)) await this.#checkFields(entity, definition);
-    return await this.states(definition, query);
+    return await this.states(definition, query, true);
   }
 
-  states(definition: Definition, query: OrderedQuery): Promise<readonly StateRow[]> {
-    return new OrderedSearch(definition, query, this.#host.system.logger).run(this.indexer, this.#lister);
+  /** @param isQuery - false for the dashboard, which leaves out the keys that cannot start */
+  states(definition: Definition, query: OrderedQuery, isQuery = false): Promise<readonly StateRow[]> {
+    const search = new OrderedSearch(definition, query, this.#host.system.logger);
+    return search.run(this.indexer, this.#lister, isQuery);
   }
 
   #isUnchecked(entity: AnyEntity): boolean {

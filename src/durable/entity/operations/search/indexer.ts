@@ -85,7 +85,9 @@ export class Indexer {
     const isTrusted = (signature: string): boolean => fieldsOf(definition).trusts(signature, fields, orders);
     const signatures = await index.signatures(name);
     if (signatures.every(isTrusted)) return signatures;
-    for (const signature of signatures.filter((one) => !isTrusted(one))) {
+    for (const signature of signatures.filter(
+      (one) => !isTrusted(one) && !fieldsOf(definition).isTooNew(one),
+    )) {
       this.#checkRunning(name);
       const id = `${name}/${signature}`;
       const rebuild = this.#rebuilds.get(id) ?? { waiting: 0 };

@@ -4,9 +4,11 @@
  * The index proposes the keys of a range, and all keys with untrusted sort keys. If these are too many,
  * as on a read-only replica, or if there is no index, the source is the list of all keys.
  *
- * Values are sorted by type first, so a bound or a limit can hide all those of a wrong type. To log them, a
- * first page also looks at the two ends of the order.
+ * Values are sorted by type first, so a bound or a limit can hide all those of a wrong type. So a first page
+ * also looks for such values. They fail a query with bounds, and any other query logs them.
  */
+import { show } from '../../../../core/checks.ts';
+import { OptionsError } from '../../../../core/errors.ts';
 import type { Logger } from '../../../../core/platform/logger.ts';
 import { copyOf } from '../../../../core/term/copy.ts';
 import { indexOf } from '../../../storage/contract/abilities.ts';
@@ -18,7 +20,6 @@ import {
   type Bounds,
   beyond,
   bytesOfKey,
-  decodeKey,
   encodeKey,
   encodeValue,
   narrowed,
@@ -31,7 +32,7 @@ import {
 } from '../../../storage/formats/key-order.ts';
 import { byCodePoint, inBatches } from '../../../storage/formats/sorted-keys.ts';
 import type { Definition, StateRow } from '../../key/definition.ts';
-import { checkOrderedQuery, type OrderedQuery, warnOfBounds } from '../../key/index-checks.ts';
+import { checkOrderedQuery, type OrderedQuery } from '../../key/index-checks.ts';
 import {
   fieldIn,
   fieldsOf,
@@ -41,7 +42,7 @@ import {
   sortedAs,
   type Where,
 } from '../../key/indexed-fields.ts';
-import { isBelowByNull, NULL_CURE } from '../../key/null-bounds.ts';
+import { isIn, NOT_NULL, nullGaps, type OtherType, otherTypes, outsideOf } from '../../key/ranges.ts';
 import { Cursors, type Position } from './cursor.ts';
 import type { Indexer } from './indexer.ts';
 import { type Lister, proposed } from './lister.ts';
@@ -58,8 +59,6 @@ const BATCH = 256;
 const MAX_UNTRUSTED = 1_000;
 /** Hosts with older code may write many rows while the index catches up. Each round is shorter. */
 const ROUNDS = 3;
-/** The positions of all values but null. */
-const NOT_NULL: Bounds = { ...ALL, from: startingWith(sortedAs(null)).to };
 
 export class OrderedSearch {
   readonly #definition: Definition;
@@ -72,10 +71,12 @@ export class OrderedSearch {
   readonly #cursors: Cursors;
   readonly #after: Position | undefined;
   readonly #bounds: Bounds;
-  /** The bounds as the user has given them. Empty if `where` fixes the field of `orderBy`. */
+  /** The parts of the bounds that the query leaves out. */
+  readonly #gaps: readonly Bounds[];
   readonly #given: Pick<OrderedQuery, 'from' | 'to'>;
-  readonly #checksEnds: boolean;
-  /** A bound, or else the first value that was read. */
+  readonly #otherTypes: readonly OtherType[];
+  readonly #checksTypes: boolean;
+  /** The first value that was read. */
   #sample: Sample | undefined;
 
   /** @throws OptionsError */
@@ -98,67 +99,82 @@ export class OrderedSearch {
     this.#bounds = this.#after
       ? beyond(bounds, this.#after.value + bytesOfKey(this.#after.key), reverse)
       : bounds;
-    this.#given = isFixed ? {} : { from, to };
-    const bound = from ?? to ?? null;
-    if (bound !== null) this.#sample = { value: bound, source: 'which a query compares with' };
-    const isTyped = (fieldIn((definition.options.state ?? {}) as Where, orderBy ?? '') ?? null) !== null;
-    const mayHide = bound !== null || (!isTyped && limit < Number.POSITIVE_INFINITY);
-    this.#checksEnds = orderBy !== undefined && !isFixed && after === undefined && mayHide;
-    warnOfBounds(definition, query, logger);
+    this.#gaps = isFixed ? [] : nullGaps(to, from);
+    this.#given = { from, to };
+    this.#otherTypes = otherTypes(from, to);
+    const usual = fieldIn((definition.options.state ?? {}) as Where, orderBy ?? '') ?? null;
+    this.#checkComparable(usual, 'the option state');
+    if (isFixed) {
+      this.#checkComparable(where[orderBy], 'where');
+      this.#otherTypes = [];
+    }
+    const mayHide = this.#otherTypes.length > 0 || (usual === null && limit < Number.POSITIVE_INFINITY);
+    this.#checksTypes = orderBy !== undefined && !isFixed && after === undefined && mayHide;
   }
 
-  async run(indexer: Indexer, lister: Lister): Promise<StateRow[]> {
+  /** @param isQuery - as in `fillPage` */
+  async run(indexer: Indexer, lister: Lister, isQuery: boolean): Promise<StateRow[]> {
     if (this.#limit === 0) return [];
     const { name, options } = this.#definition;
     const hasIndex = this.#orders.length > 0 && indexOf(options.storage) !== undefined;
     const source = hasIndex ? this.#byIndex(indexer, lister) : this.#byKey(lister);
-    const paging = { limit: this.#limit, pick: this.#rowOf, compare: this.#compare };
+    const paging = { limit: this.#limit, isQuery, pick: this.#rowOf, compare: this.#compare };
     const page = await fillPage(this.#logger, name, source, paging);
-    this.#warnIfNull(page.at(this.#reverse ? -1 : 0));
     return page.map((row) => ({ key: row.key, state: row.state, cursor: this.#cursors.of(row) }));
   }
 
-  #warnIfNull(lowest: Row | undefined): void {
-    const { from, to } = this.#given;
-    if (lowest === undefined || to === undefined || !isBelowByNull(decodeKey(lowest.value), from, to)) return;
-    const { name } = this.#definition;
-    const line = `a query of ${name} with the option to has returned ${fullKey(name, lowest.key)}, because null in its field ${this.#orderBy} sorts below all values. ${NULL_CURE}`;
-    this.#logger.report('RANGE_INCLUDES_NULL', line, { per: `${name}.${this.#orderBy}` });
+  /** @param holder - what has the value, for the error */
+  #checkComparable(value: unknown, holder: string): void {
+    const other = this.#otherTypes.find((part) => isIn(part, sortedAs(value)));
+    if (other === undefined) return;
+    const { option } = other;
+    throw new OptionsError(
+      option,
+      `${option}: a query of ${this.#definition.name} cannot compare ${show(this.#given[option])} with ${show(value)}, which ${holder} has as ${this.#orderBy}. Convert the one that has the wrong type`,
+    );
   }
 
   readonly #compare = (one: Ordered, other: Ordered): number =>
     one === other ? 0 : one < other === this.#reverse ? 1 : -1;
 
   readonly #rowOf = (key: string, envelope: Envelope): Row | undefined => {
-    const fields = fieldsOf(this.#definition);
     const orderBy = this.#orderBy;
-    const state = fields.loaded(key, envelope);
-    fields.checkVersion(this.#logger, key, envelope);
+    const state = fieldsOf(this.#definition).loaded(key, envelope);
     if (!matches(state, this.#where)) return undefined;
     if (orderBy !== undefined) this.#checkType(key, state, orderBy);
     const value = orderBy === undefined ? '' : sortedAs(fieldIn(state, orderBy));
     const at = value + bytesOfKey(key);
-    return at >= this.#bounds.from && at < this.#bounds.to
+    return isIn(this.#bounds, at) && !this.#gaps.some((gap) => isIn(gap, value))
       ? { key, state: copyOf(state), value, at }
       : undefined;
   };
 
   #checkType(key: string, state: Where, field: string): void {
-    fieldsOf(this.#definition).checkOrdered(this.#logger, key, state, [field], this.#sample);
     const value = fieldIn(state, field) ?? null;
+    this.#checkComparable(value, fullKey(this.#definition.name, key));
+    fieldsOf(this.#definition).checkOrdered(this.#logger, key, state, [field], this.#sample);
     if (this.#sample === undefined && value !== null && encodeValue(value) !== undefined)
       this.#sample = { value, source: `in which ${fullKey(this.#definition.name, key)} has` };
   }
 
-  /** Returns the keys with the lowest and the highest value, unless both have one type, that of the bound. */
-  async #endsOfOtherTypes(index: TermIndex, start: Ordered, trusted: readonly string[]): Promise<Proposed[]> {
-    const bounds = { from: start + NOT_NULL.from, to: start + NOT_NULL.to };
-    const query = { entity: this.#definition.name, ...bounds, limit: 1, trusted, maxUntrusted: 1 };
-    const ranges = await Promise.all([false, true].map((reverse) => index.range({ ...query, reverse })));
-    const ends = ranges.flatMap(({ sorted }) => sorted);
-    const types = new Set(ends.map(({ sortKey }) => typeIn(sortKey.slice(start.length))));
-    if (this.#sample !== undefined) types.add(typeIn(sortedAs(this.#sample.value)));
-    return types.size > 1 ? ends.map(proposed) : [];
+  /**
+   * Returns keys that a bound cannot be compared with. Without bounds, it returns the keys with the lowest
+   * and the highest value, unless both have one type.
+   */
+  async #keysOfOtherTypes(index: TermIndex, start: Ordered, trusted: readonly string[]): Promise<Proposed[]> {
+    const first = async ({ from, to }: Bounds, reverse: boolean): Promise<Range['sorted']> => {
+      const query = { entity: this.#definition.name, from: start + from, to: start + to, reverse };
+      return (await index.range({ ...query, limit: 1, trusted, maxUntrusted: 1 })).sorted;
+    };
+    // Both bounds usually have one type.
+    const parts = new Map(this.#otherTypes.map((part) => [`${part.from} ${part.to}`, widened(part)]));
+    const found = await Promise.all(
+      parts.size > 0
+        ? parts.values().map((part) => first(part, false))
+        : [false, true].map((reverse) => first(NOT_NULL, reverse)),
+    );
+    const types = new Set(found.flat().map(({ sortKey }) => typeIn(sortKey.slice(start.length))));
+    return parts.size > 0 || types.size > 1 ? found.flat().map(proposed) : [];
   }
 
   async *#byKey(lister: Lister): AsyncGenerator<Batch> {
@@ -184,8 +200,10 @@ export class OrderedSearch {
         fieldsOf(definition).startOf(order, (field) => this.#where[field]) +
         (this.#orderBy === undefined ? stemOf(sortedAs(this.#where[order.at(-1)!])) : ''),
     );
-    let bounds = widened(this.#bounds);
-    let checksEnds = this.#checksEnds;
+    // An index cannot tell which rows of a stem lie in a longer gap.
+    const gaps = this.#gaps.filter(({ to }) => stemOf(to) === to);
+    let bounds = outsideOf(gaps, widened(this.#bounds));
+    let checksTypes = this.#checksTypes;
     for (let round = 0; round < ROUNDS; round += 1) {
       const trusted = await indexer.catchUp(definition, [], this.#orders);
       const rangeAt = async (start: Ordered, limit: number): Promise<Range & Pick<Batch, 'reached'>> => {
@@ -196,20 +214,21 @@ export class OrderedSearch {
       };
       for (const limit of growingSizes(this.#limit, BATCH)) {
         // Each range has all rows, so the one that gets furthest is enough.
-        const [ranges, ends] = await Promise.all([
+        const [ranges, others] = await Promise.all([
           Promise.all(starts.map((start) => rangeAt(start, limit))),
-          checksEnds ? this.#endsOfOtherTypes(index, starts[0]!, trusted) : [],
+          checksTypes ? this.#keysOfOtherTypes(index, starts[0]!, trusted) : [],
         ]);
-        checksEnds = false;
-        if (ends.length > 0) yield { keys: ends };
+        checksTypes = false;
+        if (others.length > 0) yield { keys: others };
         const { sorted, untrusted, reached } =
           ranges.find((range) => range.reached === undefined) ??
           ranges.sort((one, other) => this.#compare(other.reached!, one.reached!))[0]!;
-        if (untrusted.length >= MAX_UNTRUSTED) break;
+        // Keys that cannot start are untrusted. So they fail the query here, before it reads all keys.
         for (const some of inBatches(untrusted, BATCH)) yield { keys: some.map(proposed) };
+        if (untrusted.length >= MAX_UNTRUSTED) break;
         yield { keys: sorted.map(proposed), reached: reached && reachedAt(reached, reverse) };
         if (reached === undefined) return;
-        bounds = beyond(bounds, reached, reverse);
+        bounds = outsideOf(gaps, beyond(bounds, reached, reverse));
       }
     }
     const line = `a query of ${definition.name} reads all its keys, because ${MAX_UNTRUSTED} or more stay unindexed. Let this node write to the storage, or finish the deploy`;

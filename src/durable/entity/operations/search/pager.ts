@@ -3,9 +3,10 @@
  *
  * A source only proposes keys, in batches. The state that is then read decides whether a key is a row, and
  * where. So all sources give the same rows, and a key that changes meanwhile stands where its returned state
- * belongs. A key whose value is damaged, or whose `upgrade` fails, is logged and left out.
+ * belongs. A key that cannot start, as when its value is damaged or its `upgrade` fails, fails a user's
+ * query. An operator's search logs it and goes on, because the other keys matter most at such a time.
  */
-import { messageOf } from '../../../../core/errors.ts';
+import { messageOf, OptionsError } from '../../../../core/errors.ts';
 import type { Logger } from '../../../../core/platform/logger.ts';
 import { DamagedError } from '../../../storage/contract/reader.ts';
 import { fullKey } from '../../../storage/contract/shards.ts';
@@ -28,6 +29,8 @@ export interface Batch {
 
 interface Paging<Row> {
   readonly limit?: number | undefined;
+  /** Whether a key that cannot be read fails the search. */
+  readonly isQuery?: boolean;
   /** Returns undefined if the key does not match. Call it once a read: `task-counter.ts` counts in it. */
   pick(key: string, envelope: Envelope): Row | undefined;
   /** Returns the row of a key that needs no read. */
@@ -41,17 +44,23 @@ export async function fillPage<Row extends { readonly key: string; readonly at?:
   logger: Logger,
   entity: string,
   source: AsyncIterable<Batch>,
-  { limit = Number.POSITIVE_INFINITY, pick, known, compare }: Paging<Row>,
+  { limit = Number.POSITIVE_INFINITY, isQuery, pick, known, compare }: Paging<Row>,
 ): Promise<Row[]> {
+  const unread = (key: string, error: unknown): undefined => {
+    if (error instanceof OptionsError) throw error;
+    if (!isQuery) return skip(logger, entity, key, error);
+    const text = `a query has stopped at ${fullKey(entity, key)}, which cannot start here. Fix this error, and query again: ${messageOf(error)}`;
+    throw new Error(text, { cause: error });
+  };
   const rowOf = async ({ key, read }: Proposed): Promise<Row | undefined> => {
     const envelope = await read().catch((error: unknown) => {
       if (!(error instanceof DamagedError)) throw error;
-      return skip(logger, entity, key, error);
+      return unread(key, error);
     });
     try {
       return exists(envelope) ? pick(key, envelope) : undefined;
     } catch (error) {
-      return skip(logger, entity, key, error);
+      return unread(key, error);
     }
   };
   let rows: Row[] = [];
@@ -81,7 +90,7 @@ export function* growingSizes(limit: number, max: number): Generator<number> {
 }
 
 export function skip(logger: Logger, entity: string, key: string, error: unknown): undefined {
-  const line = `a search leaves out ${fullKey(entity, key)}, which cannot start: ${messageOf(error)}`;
+  const line = `an operator's search, or the build of an index, leaves out ${fullKey(entity, key)}, which cannot start: ${messageOf(error)}`;
   logger.report('SEARCH_SKIPPED_KEY', line, { key: fullKey(entity, key) });
   return undefined;
 }
