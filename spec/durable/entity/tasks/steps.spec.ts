@@ -464,6 +464,7 @@ describe('cancel()', () => {
   it('with force ends a task whose step ignores its signal', async () => {
     using w = await world(({ step }) => step('deaf', () => new Promise(() => {})));
     await w.call('start');
+    await w.advance(100);
     await w.command('cancel');
     expect(await w.command('end')).toEqual({ isApplied: true, status: 'failed' });
   });

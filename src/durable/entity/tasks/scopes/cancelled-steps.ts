@@ -3,7 +3,8 @@
  * function has ended, or the run itself, after `cancel()` or when it closes at the end of its body.
  * `scope-machine.ts` says which steps it reaches.
  *
- * 1. `interrupt` aborts the signals of running steps, and asks the receivers of calls to cancel.
+ * 1. `interrupt` aborts the signals of running steps, drops the attempts that have not begun, and asks the
+ *    receivers of calls to cancel.
  * 2. The steps whose outcome is unknown go on until it is known, and their successes count. All other steps
  *    are *parked*: they stay open, and nothing happens to them.
  * 3. When all waits inside of the canceller are parked, they end as `cancelled`, and so throw in the body. A
@@ -24,7 +25,7 @@ import { warnOfRun } from '../run/run-warnings.ts';
 import type { Attempts } from '../steps/attempts.ts';
 import { awaitsChild, mayBeInterrupted, mayHaveChild } from '../steps/step-machine.ts';
 import { type Cause, cancellation } from './cancellation.ts';
-import { type Canceller, cancellerOf, scopePhaseOf } from './scope-machine.ts';
+import { type Canceller, cancellerOf, isShielded, scopePhaseOf } from './scope-machine.ts';
 import { findOutwards, type Scope } from './scopes.ts';
 
 /** A loop that catches each cancellation would never end. One process stops it after this many rounds. */
@@ -48,7 +49,12 @@ export function interrupt(
       // The step goes on waiting, for the child's outcome or for a confirmation.
       cancelChild(parts, run.head, run.changeStep(index, { type: 'await child' }), true);
     }
-    attempts?.open.get(index)?.cancel(reasonOnce());
+    const attempt = attempts?.open.get(index);
+    // A shield's step still begins, or a slow write could use up the time of a cleanup.
+    if (attempt?.isUntried && !isShielded(run, step)) {
+      attempts!.drop(index, reasonOnce);
+      run.changeStep(index, { type: 'postpone', nowMs: parts.nowMs });
+    } else attempt?.cancel(reasonOnce());
     run.touched.add(index);
   }
 }

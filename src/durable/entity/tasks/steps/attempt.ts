@@ -109,6 +109,11 @@ export class Attempt {
     return this.hasBegun && this.outcome === undefined;
   }
 
+  /** Whether a `step()` still waits for its write or time slice, and no earlier attempt is in doubt. */
+  get isUntried(): boolean {
+    return this.plan.kind === 'step' && !this.hasBegun && !this.followsInterruption;
+  }
+
   get signal(): AbortSignal {
     return this.#useController().signal;
   }
