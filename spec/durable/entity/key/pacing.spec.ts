@@ -319,3 +319,17 @@ describe('100,000 keys do not stop the event loop', () => {
     expect(await mostPerTurn(cluster, () => found)).toBeLessThan(10_000);
   });
 });
+
+it('work that throws holds up no other, if the program outlives the uncaught error', () => {
+  const turns: (() => void)[] = [];
+  const pacer = new Pacer({ setImmediate: (turn: () => void) => turns.push(turn) } as never);
+  let hasRun = false;
+  pacer.add('alarms', 'message', () => JSON.parse('broken'));
+  pacer.add('stops', 'message', () => JSON.parse('broken'));
+  pacer.add('alarms', 'message', () => (hasRun = true));
+  for (const turn of turns)
+    try {
+      turn();
+    } catch {}
+  expect(hasRun).toBe(true);
+});

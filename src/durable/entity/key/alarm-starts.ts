@@ -147,9 +147,12 @@ export class AlarmStarts {
   }
 
   readonly #startNext = (): void => {
-    this.#starts.at(0)!();
-    this.#starts.shift();
-    if (this.#starts.length > 0) this.#askForTurn();
+    try {
+      this.#starts.at(0)!();
+    } finally {
+      this.#starts.shift();
+      if (this.#starts.length > 0) this.#askForTurn();
+    }
   };
 
   /** Queues each part of `starts` up to its next `yield`, when the part before it has run. */

@@ -60,7 +60,7 @@ export class Pacer {
     return this.#open.count < AT_STORAGE && this.#queues.every(([calls]) => calls!.length === 0);
   }
 
-  /** `work` must not throw, or no further work begins. Nothing awaits it. */
+  /** Nothing awaits `work`. If it throws, that is an uncaught error, and the other work goes on. */
   add(lane: Lane, rank: Rank, work: () => void): void {
     this.#queues[LANES.indexOf(lane)]![RANKS.indexOf(rank)]!.push(work);
     this.#waiting += 1;
@@ -101,21 +101,23 @@ export class Pacer {
   readonly #run = (): void => {
     let room = this.#room;
     this.#ended = 0;
-    while (room > 0 && this.#waiting > 0) {
-      this.#lane = (this.#lane + 1) % LANES.length;
-      const queue = this.#queues[this.#lane]!.find(({ length }) => length > 0);
-      if (queue === undefined) continue;
-      room -= 1;
-      this.#waiting -= 1;
-      queue.shift()();
+    try {
+      while (room > 0 && this.#waiting > 0) {
+        this.#lane = (this.#lane + 1) % LANES.length;
+        const queue = this.#queues[this.#lane]!.find(({ length }) => length > 0);
+        if (queue === undefined) continue;
+        room -= 1;
+        this.#waiting -= 1;
+        queue.shift()();
+      }
+    } finally {
+      this.#isScheduled = this.#waiting > 0;
+      // Until the next turn, this work reaches the storage and is counted.
+      if (this.#isScheduled)
+        this.#clock.setImmediate(() => {
+          this.#isScheduled = false;
+          this.#schedule();
+        });
     }
-    this.#isScheduled = false;
-    // Until the next turn, this work reaches the storage and is counted.
-    if (this.#waiting === 0) return;
-    this.#isScheduled = true;
-    this.#clock.setImmediate(() => {
-      this.#isScheduled = false;
-      this.#schedule();
-    });
   };
 }

@@ -1,4 +1,5 @@
-import { expect, it } from 'vitest';
+import { setImmediate } from 'node:timers/promises';
+import { expect, it, vi } from 'vitest';
 import { SendQueue } from '../../../../../src/durable/entity/host/moves/send-queue.ts';
 
 it('a message waits until the node has read the one before, also if none waited when that was sent', async () => {
@@ -29,4 +30,18 @@ it('a message waits until the node has read the one before, also if none waited 
   drained();
   await undefined;
   expect(sendQueue.isEmpty).toBe(true);
+});
+
+it('a message that throws holds up no other', async () => {
+  const sent: string[] = [];
+  const errors: unknown[] = [];
+  const drained = Promise.resolve();
+  const then = drained.then.bind(drained);
+  vi.spyOn(drained, 'then').mockImplementation((send) => then(send).catch((error) => errors.push(error)));
+  const sendQueue = new SendQueue(() => drained);
+  sendQueue.add('b', () => false);
+  sendQueue.add('b', () => JSON.parse('broken'));
+  sendQueue.add('b', () => sent.push('last') > 0);
+  await setImmediate();
+  expect([sent, errors, sendQueue.isEmpty]).toEqual([['last'], [expect.any(SyntaxError)], true]);
 });

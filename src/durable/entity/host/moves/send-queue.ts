@@ -13,22 +13,23 @@ export class SendQueue {
     return this.#waiting.size === 0;
   }
 
-  /** `send` runs once, perhaps at once, and returns false if the next must wait. A throw blocks the queue. */
+  /** `send` runs once, perhaps at once, and returns false if the next must wait. */
   add(node: string, send: () => boolean): void {
     const waiting = this.#waiting.get(node);
     if (waiting !== undefined) waiting.push(send);
-    else if (!send()) void this.#sendLater(node);
+    else if (!send()) this.#sendLater(node, []);
   }
 
-  async #sendLater(node: string): Promise<void> {
-    const waiting: (() => boolean)[] = [];
+  /** If a `send` throws, that is an unhandled rejection, and the others still leave. */
+  #sendLater(node: string, waiting: (() => boolean)[]): void {
     this.#waiting.set(node, waiting);
-    let hasRoom: boolean;
-    do {
-      await this.#drained(node);
-      hasRoom = true;
-      while (hasRoom && waiting.length > 0) hasRoom = waiting.shift()!();
-    } while (!hasRoom);
-    this.#waiting.delete(node);
+    void this.#drained(node).then(() => {
+      try {
+        while (waiting.length > 0) if (!waiting.shift()!()) return;
+        this.#waiting.delete(node);
+      } finally {
+        if (this.#waiting.has(node)) this.#sendLater(node, waiting);
+      }
+    });
   }
 }
