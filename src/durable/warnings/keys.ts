@@ -137,14 +137,9 @@ export const KEY_WARNINGS = {
   /**
    * The handler of an alarm has thrown an error. The key goes on, and the alarm is repeated. Fix the error,
    * whose stack is in the line. `beamish entities` lists the failing alarms. If the line says that the key
-   * has no handler, nothing has run: call `self.onAlarm()` in the setup.
+   * has no handler, call `self.onAlarm()` in the setup.
    */
   ALARM_FAILED: ['error', 'process', 'always'],
-  /**
-   * A key has called `self.onAlarm()` again, which replaces the first handler. Set one handler for all
-   * alarms, and tell them apart by its argument, the name of the alarm.
-   */
-  ALARM_HANDLER_REPLACED: ['warn', 'process', 'hour'],
   /**
    * Code has set a single time for an alarm that had a cron schedule, so the alarm no longer repeats. Give
    * each alarm its own name, as in `self.alarm(at, name)`. To end a schedule on purpose, set `undefined`

@@ -26,6 +26,7 @@ type AlarmHandler = (name: string, details: { readonly attempt: number }) => unk
 
 /** What each kind of state does in its own way. */
 export interface AlarmRunner {
+  readonly isInSetup: boolean;
   /** Runs the handler of an alarm that is due. */
   ring(name: string): unknown;
   /** Stores a change of the alarms that no handler has made. */
@@ -102,10 +103,10 @@ export class KeyAlarms {
   }
 
   onAlarm(handler: AlarmHandler): void {
-    if (this.#onAlarm !== undefined && this.#onAlarm !== handler) {
-      const line = `${this.#life.fullKey} has called self.onAlarm() again, which replaces the first handler. Set one handler for all alarms, and tell them apart by its argument, the name`;
-      this.#life.report('ALARM_HANDLER_REPLACED', line);
-    }
+    if (this.#onAlarm !== undefined && this.#onAlarm !== handler && this.#runner.isInSetup)
+      throw new TypeError(
+        `the setup of ${this.#life.fullKey} calls self.onAlarm() twice, so the first handler would never run. Set one handler for all alarms, and tell them apart by its argument, the name`,
+      );
     this.#onAlarm = handler;
   }
 
@@ -251,12 +252,13 @@ export class KeyAlarms {
     const { alarms } = this.#owner;
     this.#isStartedForAlarm = false;
     alarms.startSucceeded(this.#life.key);
-    if (this.#onAlarm === undefined) {
-      const line = `${this.#life.fullKey} has no handler for its alarm "${name}": add self.onAlarm()`;
-      this.#life.report('ALARM_FAILED', line);
-    }
-    const call = (): unknown =>
-      this.#onAlarm?.(name, { attempt: alarms.failing.attempts(this.#life.key, name) + 1 });
+    const call = (): unknown => {
+      if (this.#onAlarm === undefined)
+        throw new TypeError(
+          `${this.#life.fullKey} has no handler for its alarm "${name}". Call self.onAlarm() in the setup`,
+        );
+      return this.#onAlarm(name, { attempt: alarms.failing.attempts(this.#life.key, name) + 1 });
+    };
     return this.#deaths.watch(name, call);
   }
 

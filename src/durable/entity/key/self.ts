@@ -151,7 +151,8 @@ export class EntitySelf<State = unknown> extends ActorSelf {
 
   /**
    * Deletes the state, feeds, tables, alarms and tasks, and ends the process after the running handler. The
-   * bodies of the tasks do not run, even after `cancel()`, and queued runs are dropped.
+   * bodies of the tasks do not run, even after `cancel()`, and queued runs are dropped. But a run cannot drop
+   * those of its own task: the removal throws then.
    *
    * With `state`, it takes effect when the handler commits. The handler fails if it has started a task
    * before, or if it then adds data, saves, commits, sets an alarm or starts a task. In other code, the
@@ -268,7 +269,8 @@ export class EntitySelf<State = unknown> extends ActorSelf {
    * it. With `state`, its changes are undone. With `onSave` and a `storage`, the key restarts from its last
    * save, which ends its streams.
    *
-   * A key has one handler for all its alarms. A second call replaces the first handler.
+   * A key has one handler for all its alarms, so a second call in the setup throws. An alarm without a
+   * handler fails.
    *
    * The command line, the dashboard and the metrics show failing alarms too. An alarm that cannot ring
    * because the setup crashes is not among them: the log has those crashes. With `storage`, each but the

@@ -325,8 +325,12 @@ export class SavedState implements KeyState, SelfOwner, AlarmRunner, DeathStore,
     return this.#change('update', () => this.#save());
   }
 
+  get isInSetup(): boolean {
+    return this.handler !== undefined && this.handler === this.#setupOrigin;
+  }
+
   alarm(name: string, at: AlarmTime | undefined): Promise<void> {
-    const isSetup = this.handler !== undefined && this.handler === this.#setupOrigin;
+    const isSetup = this.isInSetup;
     return this.#change(at === undefined ? 'update' : 'create', async () => {
       if (isSetup && this.alarms.ignores(name, at, isSetup)) return;
       this.alarms.set(name, at, isSetup);

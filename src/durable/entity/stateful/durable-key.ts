@@ -213,6 +213,10 @@ export class DurableKey implements ActorParts, TransactionOwner, AlarmRunner, De
 
   // ---- Alarms ----
 
+  get isInSetup(): boolean {
+    return this.handlers.running?.kind === 'setup';
+  }
+
   get needsAlarmIds(): boolean {
     return true;
   }
