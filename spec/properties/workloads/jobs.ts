@@ -153,8 +153,16 @@ export class JobWorkload {
       };
       const remove = (): void => {
         note({ type: 'remove' });
-        this.removals.set(`${self.pid.node} job/${key}`, structuredClone(self.state.entries));
         void self.remove();
+        this.removals.set(`${self.pid.node} job/${key}`, structuredClone(self.state.entries));
+      };
+      const removeUnlessQueued = (): void => {
+        try {
+          remove();
+        } catch (error) {
+          if (!String(error).includes('queued run')) throw error;
+          self.state.entries.pop();
+        }
       };
       const taskWith = (overlap: Overlap) =>
         self.task(
@@ -202,7 +210,7 @@ export class JobWorkload {
             }
             const outcome = `${job.end} of ${id}`;
             end(outcome);
-            if (job.end === 'removal') update('remove', remove);
+            if (job.end === 'removal') update('remove', removeUnlessQueued);
             if (job.end === 'refusal') throw new ReplyError('refused', { code: outcome });
             return outcome;
           },

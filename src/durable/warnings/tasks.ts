@@ -65,9 +65,9 @@ export const TASK_WARNINGS = {
    */
   TASK_RUN_AWAITED: ['warn', 'process', 'hour'],
   /**
-   * Queued runs of a task were dropped before they began. Either the key has called `self.remove()`, or a
-   * task with `overlap: 'replace'` was cancelled while several runs were queued. If these runs matter, start
-   * them again, and remove a key only when its queue is empty.
+   * Queued runs of a task were dropped before they began. Either code outside of that task has called
+   * `self.remove()`, or a task with `overlap: 'replace'` was cancelled while several runs were queued. If
+   * these runs matter, start them again, and remove a key only when its tasks have ended.
    */
   QUEUED_RUNS_DROPPED: ['warn', 'process', 'always'],
 

@@ -5,7 +5,7 @@ import { entity, memory, ReplyError } from '../../../../src/index.ts';
 import { runtimeOf } from '../../../../src/node.ts';
 import { naming } from '../../../support/messages.ts';
 import { useCluster } from '../../../support/simulated.ts';
-import { world } from './world.ts';
+import { type Any, MINUTE, type Program, SECOND, world } from './world.ts';
 
 const cluster = useCluster({ seed: 1 });
 
@@ -74,24 +74,29 @@ it('the log says when a removal drops queued runs', async () => {
   expect(String(cluster.timeline)).toContain('"send" of mail/1 drops 2 queued runs');
 });
 
-it.each([1, 2])(
-  'the log says when the last update of a run removes the key with %i queued',
-  async (count) => {
-    const Mail = entity('mail', { state: {} }, (self) => {
-      const send = self.task(
-        'send',
-        async ({ sleep, update }) => {
-          await sleep('pause', 60_000);
-          update('remove', () => void self.remove());
-        },
-        { overlap: 'queue' },
-      );
-      return { send: () => send.start() };
-    });
-    const mail = (await cluster.start('a@a.sim', { entities: [Mail], storage: memory() })).client(Mail('1'));
-    for (let sent = 0; sent <= count; sent += 1) await cluster.run(mail.send());
-    await cluster.advance(70_000);
-    expect(String(cluster.timeline)).toContain(`"send" of mail/1 drops ${count} queued run`);
+it.each(['queue', 'replace'])(
+  "a run with overlap: '%s' cannot remove its key before the next run, which a deploy lets begin",
+  async (overlap) => {
+    const sends =
+      (end: (self: Any) => unknown): Program =>
+      async ({ step, update, effect, self }, text) => {
+        await step('send', effect(text, MINUTE));
+        update('forget', () => void end(self));
+      };
+    using w = await world(
+      sends((self) => self.remove()),
+      { options: { overlap } },
+    );
+    await w.call('start', 'welcome');
+    await w.advance(SECOND);
+    await w.call('start', 'invoice');
+    await w.advance(3 * MINUTE);
+    const error = expect.stringMatching(naming('"main"', '1 queued run', 'self.alarm('));
+    expect(await w.look()).toMatchObject({ status: 'stuck', error });
+    await w.deploy(sends(() => {}));
+    await w.look();
+    await w.advance(3 * MINUTE);
+    expect(w.done).toEqual(['welcome', 'invoice']);
   },
 );
 
@@ -127,26 +132,6 @@ it('the log says why the caller of a cancelled run does not get its result', asy
   await cluster.run(mail.cancel());
   expect(await cluster.run(sent)).toContain('was cancelled');
   expect(String(cluster.timeline)).toMatch(naming('mail/1 ', 'undo', '[CANCELLED_RUN_RESULT_LOST]'));
-});
-
-it('the log says when a removal drops the run that waits to replace another', async () => {
-  const Mail = entity('mail', { state: {} }, (self) => {
-    const send = self.task(
-      'send',
-      async ({ sleep, update }) => {
-        await sleep('pause', 60_000).catch(() => sleep('compensate', 1_000));
-        update('remove', () => void self.remove());
-      },
-      { overlap: 'replace' },
-    );
-    return { send: () => send.start() };
-  });
-  const mail = (await cluster.start('a@a.sim', { entities: [Mail], storage: memory() })).client(Mail('1'));
-  for (let sent = 0; sent < 3; sent += 1) await cluster.run(mail.send());
-  await cluster.advance(5_000);
-  expect(String(cluster.timeline).match(/drops \d.*/g)).toEqual([
-    'drops 1 queued run: each was cancelled by self.remove() [QUEUED_RUNS_DROPPED]',
-  ]);
 });
 
 it('a simulated step leaves no listener on the real process, which would keep the simulation in memory', async () => {

@@ -75,7 +75,10 @@ describe('a timestamp as a duration', () => {
 describe('a skipped start beside a healthy run', () => {
   it('is logged if it comes from the run itself', async () => {
     let main: Any;
-    using w = await world(({ update }) => update('again', () => main.start()), LOGGED);
+    using w = await world(
+      ({ update, sleep }) => update('again', () => main.start()) || sleep('rest', 0),
+      LOGGED,
+    );
     await w.run((_, task) => {
       main = task;
       task.start();

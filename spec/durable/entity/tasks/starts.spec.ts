@@ -163,6 +163,58 @@ describe('a start with other arguments than those of the open run', () => {
   });
 });
 
+describe('a start with the arguments of an open run that will not do the work', () => {
+  it('throws TaskBusy if that run is cancelled, also by the same handler', async () => {
+    using w = await world(({ step, effect }) => step('send', effect('send', MINUTE)));
+    await w.call('start');
+    await w.advance(SECOND);
+    const refusal = { code: 'TaskBusy', message: expect.stringContaining("overlap: 'replace'") };
+    await expect(w.run((_, task) => [task.cancel(), task.start()])).rejects.toMatchObject(refusal);
+    expect(await w.call('cancel')).toBe(true);
+    await expect(w.call('start')).rejects.toMatchObject(refusal);
+  });
+
+  it('is retried after the cleanup of that run if an alarm makes it', async () => {
+    using w = await world(({ sleep, step, effect }) =>
+      sleep('rest', MINUTE).then(
+        () => step('send', effect('send')),
+        ({ code }: Any) => code && step('undo', effect('undo', 3 * SECOND)),
+      ),
+    );
+    await w.call('start');
+    await w.run((self, task) => {
+      self.onAlarm(() => task.start());
+      self.alarm({ in: SECOND });
+      task.cancel();
+    });
+    await w.advance(2 * MINUTE);
+    expect(w.done).toEqual(['undo', 'send']);
+  });
+
+  async function runOf(body: (context: Any, task: Any) => unknown, options = {}) {
+    let task: Any;
+    using w = await world((context) => body(context, task), { options });
+    await w.run((_, main) => {
+      task = main;
+      main.start();
+    });
+    await w.advance(SECOND);
+    return await w.look();
+  }
+  const renews = ({ update }: Any, task: Any) => update('next', () => task.start());
+
+  it('makes that run stuck if its last update makes it', async () => {
+    const error = expect.stringMatching(naming('"next"', "overlap: 'queue'"));
+    expect(await runOf(renews)).toMatchObject({ status: 'stuck', error });
+  });
+
+  it("is skipped there with overlap: 'skip', and in an earlier update", async () => {
+    expect((await runOf(renews, { overlap: 'skip' })).status).toBe('done');
+    const drains = (context: Any, task: Any) => renews(context, task) || context.update('more', () => false);
+    expect((await runOf(drains)).status).toBe('done');
+  });
+});
+
 describe('a method that has awaited run()', () => {
   it.each<[string, (self: Any, task: Any) => unknown]>([
     ['changes the state', (self) => (self.state.isPaid = true)],

@@ -44,7 +44,8 @@ describe('a start that is skipped', () => {
   });
 
   it('is logged behind a cancellation of the same handler, and behind a compensation', async () => {
-    using w = await world(({ sleep }) => sleep('long', DAY).catch(() => sleep('undo', DAY)), LOGGED);
+    const skipping = { ...LOGGED, options: { overlap: 'skip' } };
+    using w = await world(({ sleep }) => sleep('long', DAY).catch(() => sleep('undo', DAY)), skipping);
     await w.call('start');
     expect(await w.run((_, task) => [task.cancel(), task.start()])).toEqual([true, false]);
     await w.advance(2 * MINUTE);

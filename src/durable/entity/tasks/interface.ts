@@ -64,8 +64,8 @@ export interface TaskOptions extends RetryOptions {
    *   that counts as cancelled too. So a debounce never fires while new starts keep arriving. To limit that
    *   delay, keep the time of the first start in the state, and shorten the `sleep`.
    *
-   * The default is like `'skip'`, but a `start()` with other arguments than those of the open run throws
-   * `TaskBusy` too, except in the setup and in a cron alarm.
+   * The default is like `'skip'`, but a `start()` throws `TaskBusy` too if the open run has other arguments
+   * or is cancelled, except in the setup and in a cron alarm.
    */
   readonly overlap?: 'skip' | 'queue' | 'replace' | undefined;
   /**
@@ -465,8 +465,8 @@ export interface Task<Args extends readonly unknown[] = [], Result = unknown> {
    * ended without being cancelled. An alarm or another key can always start the task.
    *
    * @throws ReplyError with the code `TaskBusy` if the task has no `overlap`, and its open run has other
-   *   arguments. Where no caller waits, it is an ordinary error: a stored message or an alarm is retried, and
-   *   an `update` makes its run stuck
+   *   arguments or is cancelled. Where no caller waits, it is an ordinary error: a stored message or an alarm
+   *   is retried, and an `update` makes its run stuck
    * @throws EncodeError if an argument is not plain data
    */
   start(...args: Args): boolean;

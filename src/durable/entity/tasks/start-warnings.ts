@@ -1,6 +1,6 @@
 /**
- * Warnings about a `start()` or `run()` of a task that will not do what its code expects. Only
- * `refuseRemovedStarts` throws. `changes` has the starts, cancellations and removals of the running handler,
+ * Warnings about a `start()` or `run()` of a task that will not do what its code expects. Only the two
+ * refusals of a removal throw. `changes` has the starts, cancellations and removals of the running handler,
  * which are not applied yet.
  */
 import type { Life } from '../key/life.ts';
@@ -68,6 +68,13 @@ export function refuseRemovedStarts(life: Life, changes: TaskChanges): void {
     throw new TypeError(
       `${life.fullKey} cannot be removed, because the task "${start.task.name}" that it has just started would never run. Call self.remove() in the last update() of that new run`,
     );
+}
+
+/** For a run that removes its key. Its body cannot know that further runs have been accepted meanwhile. */
+export function refuseRemovedQueue({ name, queued, owner }: Task): never {
+  throw new TypeError(
+    `a run of the task "${name}" cannot remove ${owner.parts.fullKey}, because that would drop ${queued} queued ${queued === 1 ? 'run' : 'runs'}. Call self.alarm({ in: 0 }) instead, and self.remove() in its handler if the task's status is 'done'`,
+  );
 }
 
 /** For a method whose stream resumes by running it again. Returns whether it has started a task. */

@@ -127,7 +127,7 @@ class TaskHandle implements TaskApi<unknown[]> {
     const input = inputOf(task, args, this.#key.tasks!.cancelledTasks);
     // The successor of a cancelled run would make the cancellation vanish.
     if (input.cancelledTasks?.includes(task.name)) return false;
-    refuseOtherArguments(task, changes, input);
+    refuseLosingSkip(task, changes, input);
     return request(
       task,
       'start',
@@ -192,21 +192,27 @@ export function isInRun({ run, steps, owner }: Task): boolean {
 }
 
 /**
- * Throws if skipping a start would lose work. Equal arguments are ordinary, as after a double click. The
- * setup and a cron alarm come again by themselves, and their arguments often have the time.
+ * Throws if skipping a start would lose work. Equal arguments are ordinary, as after a double click, unless
+ * the open run is cancelled. The setup and a cron alarm come again by themselves, and their arguments often
+ * have the time.
  */
-function refuseOtherArguments(task: Task, changes: TaskChanges, { args }: Input): void {
+function refuseLosingSkip(task: Task, changes: TaskChanges, { args }: Input): void {
   const { access, handlers, fullKey } = task.owner.parts;
   const { running } = handlers;
   if (!task.code!.refusesOthers || !changes.isOpen(task) || running === undefined || !access.isHandler)
     return;
   if (running.kind === 'setup' || running.kind === 'cron') return;
   const open = changes.lastStartOf(task) ?? task.run!.head;
+  const isCancelled = changes.isCancelled(task);
   // The hash also ignores the fields that are undefined.
-  if (isDeepStrictEqual(args, open.args) || hashOfCall('', args) === hashOfCall('', open.args)) return;
+  const isRepeat = isDeepStrictEqual(args, open.args) || hashOfCall('', args) === hashOfCall('', open.args);
+  if (isRepeat && !isCancelled) {
+    task.steps?.body.updates.noteSkippedStart();
+    return;
+  }
   warnIfBlocked(task, changes);
-  const why = changes.isCancelled(task)
-    ? "a cancelled run with other arguments has not ended. Give the task { overlap: 'replace' }, with which start() cancels the open run, and waits for its end"
+  const why = isCancelled
+    ? "a cancelled run has not ended. Give the task { overlap: 'replace' }, with which start() cancels the open run, and waits for its end"
     : "a run with other arguments has not ended. Try again later, or give the task { overlap: 'queue' }. To drop such a start, write { overlap: 'skip' }";
   const text = `the task "${task.name}" of ${fullKey} cannot start, because ${why}`;
   // A `ReplyError` is a final answer, which would drop a stored message, and would not make a run stuck.

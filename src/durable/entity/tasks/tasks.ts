@@ -34,7 +34,7 @@ import { addRerun } from './recovery/rerun.ts';
 import { resumeOnNewNode } from './recovery/stuck.ts';
 import { RowGuard } from './rows/row-guard.ts';
 import { Run } from './run/run.ts';
-import { refuseRemovedStarts, warnOfResumingStart } from './start-warnings.ts';
+import { refuseRemovedQueue, refuseRemovedStarts, warnOfResumingStart } from './start-warnings.ts';
 import type { Attempts } from './steps/attempts.ts';
 import { Task } from './task.ts';
 import { cancelledTasksOfSend, isInRun } from './task-api.ts';
@@ -165,6 +165,7 @@ export class Tasks implements TaskOwner, WorkingPart {
 
   checkRemoval(): void {
     refuseRemovedStarts(this.parts.life, this.changes);
+    for (const task of this.#all.values()) if (task.queued > 0 && isInRun(task)) refuseRemovedQueue(task);
   }
 
   remove(): void {

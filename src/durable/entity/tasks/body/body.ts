@@ -49,6 +49,9 @@ const never = (): Promise<never> => new Promise(() => {});
 const FOREIGN_AWAIT =
   'the body awaits something that is not a step, call, sleep or until, and would repeat it after a restart. Write await step(name, () => …), or await sleep(name, ms)';
 
+const SKIPS_SUCCESSOR =
+  "starts the task again, and that run would never begin. Give the task { overlap: 'queue' }. To drop such a start, write { overlap: 'skip' }";
+
 const EARLY_CLEANUP =
   'begins after one branch has used a dropped result and so got the cancellation, while others still wait. Deploy code that has the cleanup in a shield, or the branches in a scope()';
 
@@ -193,6 +196,10 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   rest(): void {
     this.updates.endTurn();
     if (this.end === undefined && this.waits.size === 0 && !this.canGoOn) this.fail(FOREIGN_AWAIT);
+    // After an earlier update, the run itself may still do the work of the skipped start.
+    const skipped = this.end && this.updates.skippedStartIn;
+    if (skipped !== undefined && skipped === this.replay.begun.at(-1)?.step)
+      this.fail(`its last update, "${labelOf(skipped)}", ${SKIPS_SUCCESSOR}`, labelOf(skipped));
     if (!this.isOver) return;
     this.replay.checkEnd();
     if (this.end?.error === undefined && this.#run.cancelPhase === 'none')

@@ -24,6 +24,8 @@ const asynchronous = (): Error =>
 export class Updates {
   /** The update whose function is on the stack. The ids of what it sends or starts come from this step. */
   running: StepRecord | undefined;
+  /** The last update whose `start()` of its own task was skipped, without an explicit `overlap`. */
+  skippedStartIn: StepRecord | undefined;
   readonly #owner: TaskOwner;
   #copies: UpdateCopies | undefined;
   readonly #body: RuleBreaker;
@@ -79,6 +81,11 @@ export class Updates {
     } finally {
       this.running = undefined;
     }
+  }
+
+  /** Other code of the key may start the task too, and then no update runs. */
+  noteSkippedStart(): void {
+    this.skippedStartIn = this.running;
   }
 
   /** Returns the error. If the running update throws it, that update is undone, and ends as `cancelled`. */
