@@ -36,8 +36,10 @@ export function extract(commit: string, paths: readonly string[], folder: string
 
 /** The option `define` that gives a release its thread of SQLite, if it has one. */
 async function sqliteThreadIn(folder: string): Promise<Record<string, string>> {
-  const main = join(folder, 'src/storage/sqlite/thread-main.ts');
-  if (!existsSync(main)) return {};
+  const main = ['durable/storage/backends', 'storage']
+    .map((parent) => join(folder, 'src', parent, 'sqlite/thread-main.ts'))
+    .find(existsSync);
+  if (main === undefined) return {};
   const { outputFiles } = await build({ entryPoints: [main], bundle: true, platform: 'node', write: false });
   return { BEAMISH_SQLITE_THREAD: JSON.stringify(outputFiles[0]!.text) };
 }

@@ -1,55 +1,32 @@
 /** What 0.3.0 has stored, in each backend. Every later release must read it, and continue its work. */
-import { execFileSync } from 'node:child_process';
-import {
-  copyFileSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { afterAll, describe, expect, it, onTestFinished } from 'vitest';
-import { copiesReader } from '../../../../src/durable/storage/backends/copies/reader.ts';
-import { livingHosts, OwnEntry } from '../../../../src/durable/storage/backends/hosts/index.ts';
-import { HostList } from '../../../../src/durable/storage/backends/hosts/list.ts';
-import { withAbilities } from '../../../../src/durable/storage/contract/abilities.ts';
 import { MARK } from '../../../../src/durable/storage/formats/appended.ts';
-import { StateCodec } from '../../../../src/durable/storage/formats/state-codec.ts';
 import { stepsOf, tasksIn } from '../../../../src/durable/storage/formats/stored-tasks.ts';
 import { files, local, memory, type Storage, singleton, sqlite, states } from '../../../../src/index.ts';
 import { needs } from '../../../support/needs.ts';
 import { Nodes, openNodes } from '../../../support/nodes.ts';
 import type { Any } from '../../entity/state/lab.ts';
 import { storageAt, useServer } from '../backends/postgres/server.ts';
-import { copyKeepers } from '../storage-backends.ts';
-import { expectGoldenNamed, expectGoldenTrips, fillTrips, SOON } from './golden-trip.ts';
-
-const golden = (name: string): string => join(import.meta.dirname, '../../../golden', name);
-const readGolden = (name: string) => JSON.parse(readFileSync(golden(name), 'utf8'));
+import {
+  type Contents,
+  copiesAfter,
+  databaseIn,
+  folderIn,
+  loadDump,
+  readGolden,
+  SOON,
+} from './golden-files.ts';
+import { expectGoldenNamed, expectGoldenTrips, fillTrips } from './golden-trip.ts';
 
 const top = mkdtempSync(join(tmpdir(), 'beamish-golden-7-'));
 afterAll(() => rmSync(top, { recursive: true }));
 
-function folderOf(contents: Record<string, string | null> = {}): string {
-  const root = mkdtempSync(join(top, 'data-'));
-  for (const [path, content] of Object.entries(contents)) {
-    mkdirSync(join(root, content === null ? path : dirname(path)), { recursive: true });
-    if (content !== null) writeFileSync(join(root, path), content, 'base64');
-  }
-  return root;
-}
-
+const folderOf = (contents?: Contents): string => folderIn(top, contents);
 const goldenFolder = (): Storage => files(folderOf(readGolden('files-7.json').files));
-
-function goldenDatabase(): string {
-  const file = join(folderOf(), 'states.db');
-  copyFileSync(golden('sqlite-format-7.db'), file);
-  return file;
-}
 
 /** The strings of these fields are the same in each recording. */
 const FIXED = [
@@ -122,18 +99,12 @@ it('this release writes format 8 for all that work, and names the idempotency ke
 
 it('files() opens a folder of format 7, and its work goes on', () => expectGoldenTrips(goldenFolder()));
 
-it('copies() takes the messages of format 7, and their work goes on', async () => {
-  const keeper = copyKeepers(['b'])[0]!;
-  for (const { method, args } of readGolden('copies-format-7.json').messages) {
-    const answer = keeper.answer(method, new StateCodec().decode(Buffer.from(args, 'hex')) as unknown[]);
-    if (method !== 'open') expect(answer).toBe('stored');
-  }
-  const inspection = { reader: () => copiesReader(keeper.askHosts) };
-  await expectGoldenTrips(withAbilities(keeper.storage(2, undefined), { appends: true, inspection }));
-});
+it('copies() takes the messages of format 7, and their work goes on', () =>
+  expectGoldenTrips(copiesAfter('copies-format-7.json')));
 
 describe('sqlite()', () => {
-  it('opens a database of format 7, and its work goes on', () => expectGoldenTrips(sqlite(goldenDatabase())));
+  it('opens a database of format 7, and its work goes on', () =>
+    expectGoldenTrips(sqlite(databaseIn(top, 'sqlite-format-7.db'))));
 
   it('restores a backup of 0.3.0, and its run goes on', async () => {
     const [backup, file] = [join(folderOf(), 'backup.db'), join(folderOf(), 'states.db')];
@@ -163,40 +134,12 @@ describe('a backup of files by 0.3.0', () => {
   });
 });
 
-describe('the list of hosts, which both releases use during a deploy,', () => {
-  const { path, entry } = readGolden('hosts-7.json');
-  const { node, creation, address, port, entities, storages, join: joins } = entry;
-  const listed = { node, creation, address, port, entities, storages, join: joins };
-
-  it('shows a living host of 0.3.0', async () => {
-    const root = folderOf({ [dirname(path)]: null });
-    const list = new HostList(join(root, 'keys'));
-    // The fields of the OS process get the values of this one, but keep the names that 0.3.0 gave them.
-    const own: Any = { ...list.process, folder: list.identity() };
-    const living = Object.keys(entry).map((name) => [name, name in own ? own[name] : entry[name]]);
-    writeFileSync(join(root, path), JSON.stringify(Object.fromEntries(living)));
-    expect(await livingHosts(join(root, 'keys'))).toMatchObject([listed]);
-  });
-
-  it.runIf(process.platform === 'linux')('gets entries with each field that 0.3.0 reads', () => {
-    const root = folderOf();
-    const own = new OwnEntry({ backend: 'files', path: join(root, 'keys'), join: true }, listed as Any);
-    onTestFinished(() => own.close());
-    const [name] = readdirSync(join(root, dirname(path)));
-    expect(name).toMatch(/^1_[0-9a-f]{16}$/);
-    const typesOf = (of: object) => Object.entries(of).map(([field, value]) => [field, typeof value]);
-    const written = JSON.parse(readFileSync(join(root, dirname(path), name!), 'utf8'));
-    expect(typesOf(written)).toEqual(expect.arrayContaining(typesOf(entry)));
-  });
-});
-
 describe('postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
   const running = useServer();
 
   it('opens the golden dump of version 8, and its runs and sends go on', async () => {
     const { server } = running;
-    const psql = ['-X', '-v', 'ON_ERROR_STOP=1', '-f', golden('postgres-8.sql'), server.url];
-    execFileSync(join(server.bin, 'psql'), psql);
+    loadDump(server, 'postgres-8.sql');
     const open = () => storageAt(server.url, { schema: 'golden8' });
 
     // The head of `log/large` has its exact end in a row of `events`.

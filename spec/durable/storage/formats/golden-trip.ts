@@ -11,7 +11,6 @@ import {
   entity,
   limiter,
   type Node,
-  type NodeOptions,
   ReplyError,
   type Storage,
   type TaskContext,
@@ -20,10 +19,9 @@ import {
 import { runtimeOf } from '../../../../src/node.ts';
 import { Nodes } from '../../../support/nodes.ts';
 import type { Any } from '../../entity/state/lab.ts';
+import { SOON, YEAR_MS, yearBehind } from './golden-files.ts';
 
-export const SOON = { timeout: 60_000 };
 const DAY_MS = 86_400_000;
-const YEAR_MS = 365 * DAY_MS;
 const CENTURY_MS = 100 * YEAR_MS;
 /** These are too large for the head of a key, and for a rewrite of that head in PostgreSQL. */
 const LARGE_ARGUMENT = 'a'.repeat(1_100);
@@ -243,15 +241,6 @@ const clientsOf =
     const [name, key] = address.split('/');
     return node.client((name === 'trip' ? Trip : Order)(key), SOON);
   };
-
-/** Returns the options of a node whose wall clock is a year behind. */
-function yearBehind(nodes: Nodes): NodeOptions {
-  const { env } = nodes.options();
-  const clock = new Proxy(env!.clock!, {
-    get: (real: Any, name) => (name === 'wallMs' ? () => real.wallMs() - YEAR_MS : real[name]?.bind?.(real)),
-  });
-  return { env: { ...env, clock }, log: 'silent' };
-}
 
 /** Made the golden files. */
 export async function fillTrips(nodes: Nodes, storageOf: () => Storage): Promise<void> {

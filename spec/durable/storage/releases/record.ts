@@ -65,14 +65,19 @@ async function record(release: Release, backend: Backend, library: string, write
   console.log(`recorded ${release.name} in ${backend}()`);
 }
 
+function postgresEntriesOf({ format }: Release): string[] {
+  if (format >= 8) return ['durable/storage/backends/postgres'];
+  if (format >= 6) return ['storage/postgres'];
+  return format >= 3 ? ['postgres'] : [];
+}
+
 const releases = RELEASES.filter(({ name }) => process.argv.includes(name));
 if (releases.length === 0) throw new Error(`name some of ${RELEASES.map(({ name }) => name).join(', ')}`);
 
 const server = await PostgresServer.create();
 try {
   for (const release of releases) {
-    const postgres = release.format >= 6 ? 'storage/postgres' : 'postgres';
-    const built = await EarlierRelease.build(release.commit, release.format >= 3 ? [postgres] : []);
+    const built = await EarlierRelease.build(release.commit, postgresEntriesOf(release));
     const writer = await built.bundle(join(import.meta.dirname, 'writer.ts'));
     const all = backendsOf(release).map((backend) => record(release, backend, built.file, writer));
     // After a failure, the other writers must still end.
