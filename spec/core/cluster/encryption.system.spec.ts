@@ -5,7 +5,7 @@ import * as fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
 import { platformEnv } from '../../../src/core/platform/node/index.ts';
 import type { Stream } from '../../../src/core/platform/streams.ts';
-import { at, type Node, type NodeOptions } from '../../../src/index.ts';
+import { actor, at, type Node, type NodeOptions } from '../../../src/index.ts';
 import { Authority } from '../../support/certificates.ts';
 import { Forwarder, onWire, type Unit } from '../../support/forwarder.ts';
 import { collector, history, once, useNodes } from '../../support/nodes.ts';
@@ -331,6 +331,29 @@ describe.each<[string, NodeOptions]>([
     await down;
     expect(warnings()).toEqual([]);
     expect(String(await sink.take(1))).toHaveLength(3_000_000);
+  });
+
+  it('a busy node reads more than one record of TLS in each turn', async () => {
+    const [a, b] = await connected();
+    const cell = new Int32Array(new SharedArrayBuffer(4));
+    let turns = 0;
+    const Busy = actor('busy', (self) => {
+      self.onMessage(() => {
+        turns += 1;
+        // Each message takes longer than the scheduler allows for one turn.
+        Atomics.wait(cell, 0, 0, 5);
+        self.send(self.pid, 'again');
+      });
+      return {};
+    });
+    const sink = collector(b, 'long');
+    b.send(b.spawn(Busy), 'begin');
+    while (turns < 20) await nextTurn();
+    turns = 0;
+    const records = 128;
+    a.send(at(b.name, 'long'), new Uint8Array(records * 16_384));
+    await sink.take(1);
+    expect(turns).toBeLessThan(records / 2);
   });
 
   it('a sender waits for a receiver that has paused, and loses nothing', async () => {

@@ -102,6 +102,8 @@ export class Connection {
   /** How many chunks were received. Ticks count too, because any byte shows that the peer is alive. */
   #reads = 0;
   #readBytes = 0;
+  /** `#readBytes` at the last pause. */
+  #pausedAtBytes = 0;
 
   constructor(
     settings: ConnectionSettings,
@@ -381,7 +383,8 @@ export class Connection {
     this.#session.heard();
     if (chunk.length >= FULL_READ_BYTES && this.#stream.allocatesReads && !this.#stream.isSwitching)
       this.#owner.readFully?.(this);
-    if (this.#settings.isBehind()) this.#pauseForOneTurn();
+    if (this.#settings.isBehind() && this.#readBytes - this.#pausedAtBytes >= FULL_READ_BYTES)
+      this.#pauseForOneTurn();
   }
 
   /** Without this, a node without TLS would read the first bytes of TLS as the length of a huge frame. */
@@ -394,10 +397,11 @@ export class Connection {
 
   /**
    * While the processes have more messages than they can handle, further messages wait in the socket. This
-   * slows down the peer, and the mailboxes do not grow. One chunk is read in each turn, so the ticks of the
-   * peer still arrive.
+   * slows down the peer, and the mailboxes do not grow. Each turn still reads `FULL_READ_BYTES`, so the ticks
+   * of the peer arrive. Bytes are counted, because a chunk of TLS has at most a quarter of that size.
    */
   #pauseForOneTurn(): void {
+    this.#pausedAtBytes = this.#readBytes;
     this.#stream.pause();
     this.#settings.clock.setImmediate(() => {
       if (!this.#ended) this.#stream.resume();
