@@ -861,3 +861,22 @@ it('nobody waits for a disconnected node that has missed its goodbye, and then e
   cluster.crash(a.name, { silently: false });
   await timed(cluster, lock(b))(0, 3);
 });
+
+it('a lock outlasts a drain that is longer than its lease, while the other nodes are replaced', {
+  tags: 'slow',
+}, async () => {
+  const { cluster, a, b, c } = await joinedCluster(3);
+  const held = await enter(cluster, c);
+  const stopped = c.stop({ drain: 300_000 });
+  await cluster.advance(50_000);
+  const late = await cluster.start('d');
+  await cluster.until(() => late.global.members().length === 3, { withinMs: 10_000 });
+  for (const node of [a, b]) await cluster.run(node.stop({ drain: 5_000 }));
+  let hasEntered = false;
+  const next = late.global.trans('lock', () => (hasEntered = true));
+  await cluster.advance(100_000);
+  expect([held.signal.aborted, hasEntered]).toEqual([false, false]);
+  held.leave();
+  expect(await cluster.run(held.result)).toBe('done');
+  await cluster.run(Promise.all([stopped, next]), { withinMs: 10_000 });
+});

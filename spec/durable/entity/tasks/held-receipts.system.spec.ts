@@ -1,6 +1,7 @@
 /** A message commits once, however long it waits. `../../../properties/bank.ts` mixes the faults. */
 import { serialize } from 'node:v8';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { WeightLimit } from '../../../../src/durable/entity/stateful/weight-limit.ts';
 import { entity, hosts, memory, ReplyError, states } from '../../../../src/index.ts';
 import { simulate } from '../../../properties/common.ts';
 import { SEED } from '../../../support/seeds.ts';
@@ -29,6 +30,9 @@ async function bank(options = {}) {
       deposit() {
         if (seen.hasBug) throw new Error('a bug');
         return ++self.state.deposits;
+      },
+      grow() {
+        Object.assign(self.state, { [`note${++self.state.deposits}`]: 'x'.repeat(100_000) });
       },
       async saveAndRefuse() {
         self.state.deposits += 1;
@@ -99,14 +103,14 @@ async function bank(options = {}) {
     deposits: () => cluster.run(w.receiver.client(Account('ada')).deposits()),
     isHeld: () => seen.heads.get('account/ada').asksMs !== undefined,
     /** The sender's node dies when the receiver has written the deposit. */
-    async sendInDoubt(way: string) {
+    async sendInDoubt(way: string, method?: string) {
       seen.onSave = ({ state }) => {
         if (state?.deposits === 0) return;
         seen.onSave = undefined;
         cluster.crash(A);
       };
       w.order()
-        [way]()
+        [way](...(method ? [method] : []))
         .catch(() => {});
       await cluster.advance(5 * SECOND);
       expect(seen.onSave).toBeUndefined();
@@ -138,6 +142,22 @@ describe.each(WAYS)('a message by %s', (way) => {
     expect(w.isHeld()).toBe(false);
   });
 
+  it('commits once after both storages are restored from the moment of doubt', { tags: 'slow' }, async () => {
+    const w = await bank();
+    await w.sendInDoubt(way);
+    w.cluster.crash(B);
+    const [orders, accounts] = [memory(), memory()];
+    await w.cluster.run(states(w.orders).copy(orders));
+    await w.cluster.run(states(w.accounts).copy(accounts));
+    w.receiverHost.storage = accounts;
+    await w.cluster.start(B, w.receiverHost);
+    await w.outage(3 * DAY);
+    await w.cluster.start(A, { ...w.senderHost, storage: orders });
+    await w.cluster.advance(MINUTE);
+    expect(await w.deposits()).toBe(1);
+    expect(await w.cluster.run(w.sender.tasks(w.Order))).toEqual([]);
+  });
+
   it('is released within seconds', async () => {
     const w = await bank();
     await w.cluster.run(w.order()[way]());
@@ -147,6 +167,29 @@ describe.each(WAYS)('a message by %s', (way) => {
     expect(w.isHeld()).toBe(false);
   });
 });
+
+it.each(['outbox', 'call'])(
+  'a full key answers a repeated message by %s from its receipt, and takes the next one once it has room',
+  { tags: 'slow' },
+  async (way) => {
+    const w = await bank();
+    await w.sendInDoubt(way, 'grow');
+    const limit = vi.spyOn(WeightLimit.prototype, 'maxWeight', 'get').mockReturnValue(50_000);
+    onTestFinished(() => limit.mockRestore());
+    await w.outage(3 * DAY);
+    await w.cluster.start(A, w.senderHost);
+    await w.cluster.advance(MINUTE);
+    expect(await w.cluster.run(w.sender.tasks(w.Order))).toEqual([]);
+    expect(w.isHeld()).toBe(false);
+    await w.cluster.run(w.order()[way]('grow'));
+    await w.cluster.advance(10 * SECOND);
+    expect(await w.deposits()).toBe(1);
+    limit.mockRestore();
+    await w.cluster.advance(MINUTE);
+    expect(await w.deposits()).toBe(2);
+    expect(await w.cluster.run(w.sender.tasks(w.Order))).toEqual([]);
+  },
+);
 
 it('a sender on the same node releases the receipt with the write that removes its send', async () => {
   using cluster = simulate(SEED, { record: false });
