@@ -82,11 +82,11 @@ describe('with PostgreSQL', needs('PostgreSQL'), () => {
       stderr: expect.stringContaining(`these nodes run: ${node}. Stop them`),
     });
 
-    it('has short lines, and works if they are joined', async () => {
+    it('has short lines, works if they are joined, and prints only its success', async () => {
       const { run, saved, restoreCommands } = await afterBackup('lines');
       const lines = (await restoreCommands()).split('\n');
       expect(lines.filter((line) => line.length > 120)).toEqual([]);
-      await run(lines.join(' '));
+      expect((await run(lines.join(' '))).trim()).toBe('restored the backup beamish.dump');
       expect(await saved.list()).toEqual(['cart/ada']);
     });
 
@@ -179,7 +179,7 @@ describe('with PostgreSQL', needs('PostgreSQL'), () => {
     ]) {
       await run(spoil);
       const files = readdirSync(cwd);
-      await expect(run(restore)).rejects.toThrow();
+      await expect(run(restore)).rejects.toMatchObject({ stdout: '' });
       expect(await saved().list()).toContain('cart/later');
       expect(readdirSync(cwd)).toEqual(files);
     }

@@ -91,10 +91,12 @@ export function backupCommands(source: unknown, schemaName: string, path: string
     backup: `pg_dump --format=custom --schema=${word(pattern)} --file=${partial} ${url} && mv ${partial} ${dump}`,
     // `pg_restore --clean` fails on tables of a later migration. A file in place of the pipe would have all
     // data as plain text, and stay behind after a failure.
+    // The output of psql is only the results of the dump's own queries. Its errors go to stderr.
     // No line ends in a backslash, so the command also works after a log has joined its lines.
     restore: [
       `{ pg_restore --file=- ${dump} && echo ${word(MARK_AS_WHOLE)}; } |`,
-      `psql --dbname=${url} -X --quiet --single-transaction -v ON_ERROR_STOP=1 -c ${before} -f - -c ${after}`,
+      `psql --dbname=${url} -X --quiet --single-transaction -v ON_ERROR_STOP=1 -c ${before} -f - -c ${after} >/dev/null &&`,
+      `echo ${word(`restored the backup ${path}`)}`,
     ].join('\n'),
   };
 }
