@@ -86,7 +86,9 @@ describe('the problems of a cluster', () => {
       const nodes = [node({ ...delays, isSlow: isSlow(delays, 20) })];
       return problemsOf({ ...nothing, nodes })[0]?.text;
     };
-    expect(textOf({ answerMs: 400, delayMs: 380 })).toMatch(naming('blocks', 'event loop', '380 ms'));
+    expect(textOf({ answerMs: 400, delayMs: 380 })).toMatch(
+      naming('event loop', '380 ms', 'CPU', 'watchdog'),
+    );
     expect(textOf({ answerMs: 400, delayMs: 5 })).toMatch(/^It answers in up to 400 ms/);
     expect(textOf({ answerMs: 50, delayMs: 5 })).toBeUndefined();
   });

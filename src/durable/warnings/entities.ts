@@ -105,7 +105,7 @@ export const ENTITY_WARNINGS = {
   /**
    * A node that stops has waited for other nodes until its drain time was over, and now stops without their
    * answer. These nodes may still send it calls, which then fail. Check whether the nodes in the line are
-   * frozen or unreachable. If Elixir callers still had calls open, give `stop()` a longer drain time.
+   * frozen or unreachable. If they are only slow, or still had calls open, give `stop()` a longer drain time.
    */
   DRAIN_PEER_UNRESPONSIVE: ['warn', 'process', 'always'],
   /**

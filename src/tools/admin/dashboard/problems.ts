@@ -155,7 +155,7 @@ function nodeProblem({ name, error, isSlow, delayMs = 0, answerMs = 0 }: NodeSta
   return delayMs > SLOW_MS
     ? {
         title: `${name} is slow`,
-        text: `Code blocks its event loop for up to ${Math.round(delayMs)} ms. The option watchdog of startNode() names the process.`,
+        text: `Its event loop pauses for up to ${Math.round(delayMs)} ms. Check whether its machine lacks CPU. If code blocks the loop, the option watchdog of startNode() names the process.`,
         view,
       }
     : {

@@ -37,9 +37,10 @@ describe('a drain', () => {
     expect(warnings).toEqual([expect.stringContaining(`waited for Beamish.Entity on ${PEER},`)]);
   });
 
-  it('names a frozen Beamish node', async () => {
+  it('names a frozen Beamish node, and says what helps if that node is only slow', async () => {
     const warnings = await warningsOfDrain((cluster) => cluster.pause(PEER));
     expect(warnings).toEqual([expect.stringContaining(`waited for ${PEER},`)]);
+    expect(warnings[0]).toMatch(/overloaded.*longer drain time/);
   });
 
   it('moves its keys even if a listener calls stop() when the node leaves its groups', async () => {
