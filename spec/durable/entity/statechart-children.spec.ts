@@ -158,10 +158,13 @@ describe('a restored statechart', () => {
     expect(await run(game, storage, ...names.map(poke))).toMatchObject({ got: names });
   });
 
-  it('logs which child it has lost because its machine has no logic for it any more', async () => {
+  it('refuses to load without the logic of a child, and keeps that child', async () => {
     const storage = memory();
     await run(game, storage, join('ada', 'kid'));
-    await run(gameOf({ reporter } as never), storage);
-    expect(cluster.timeline.toString()).toMatch(/box\/1 .* kid.*STATECHART_CHILD_LOST/);
+    await expect(run(gameOf({ reporter } as never), storage, join('reporter'))).rejects.toThrow(
+      naming('box/1 cannot be restored', '"kid"', '"player"', 'setup({ actors })', '`upgrade`'),
+    );
+    await cluster.stopAll();
+    expect(await run(game, storage, poke('ada'))).toMatchObject({ got: ['ada'] });
   });
 });

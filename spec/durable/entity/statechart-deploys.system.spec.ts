@@ -294,6 +294,20 @@ describe.each(
       ['end 30'],
     ],
     [
+      'the logic of an invoke with an id gets another name',
+      invokingAll({ id: 'a', src: 'kid', onDone: 'end' }),
+      machine(waiting({}, { state: { invoke: { id: 'a', src: 'child', onDone: 'end' } } }), {
+        actors: { child: finishing(30) },
+      }),
+      ['end 30'],
+    ],
+    [
+      'the inline logic of an invoke with an id gets a name',
+      invokingAll({ id: 'a', src: finishing(30), onDone: 'end' }),
+      invokingAll({ id: 'a', src: 'kid', onDone: 'end' }),
+      ['end 30'],
+    ],
+    [
       'a grandchild changes',
       spawning(invoking(finishing(30))),
       spawning(invoking(finishing(50))),
@@ -446,29 +460,34 @@ describe.each(
     expect(seen).toEqual(['end 30']);
   });
 
-  it('the log names a history whose history state is gone', async () => {
+  it('a history survives a new name of its history state', async () => {
     await saveWith(pausing('order'), 'next', 'pause');
     await deploy(pausing('order', 'second', 'previous'));
     await send('resume');
-    expect((await snapshot()).value).toEqual({ on: 'first' });
-    expect(cluster.timeline.toString()).toContain('order/7 has lost its history "order.on.last"');
+    expect((await snapshot()).value).toEqual({ on: 'second' });
   });
 
-  it('the log names an invoke that has got another id, with advice that works', async () => {
-    const withId = (id: string) => invokingAll({ id, src: 'kid', onDone: 'end' });
-    await saveWith(withId('a'));
-    await deploy(withId('b'));
+  it('a key goes on if its history state or its invoke is removed', async () => {
+    const states = { on: { initial: 'second', states: { second: {} } }, off: {} };
+    await saveWith(pausing('order'), 'next', 'pause');
+    await deploy(machine({ id: 'order', initial: 'on', states }));
+    expect((await snapshot()).value).toBe('off');
+    for (const src of ['kid', finishing(30)]) {
+      const key = typeof src;
+      await deploy(invokingAll({ src }));
+      await snapshot(key);
+      await deploy(order({}));
+      expect((await snapshot(key)).value).toBe('open');
+    }
+  });
+
+  it('the log names an invoke that a deploy has added', async () => {
+    await saveWith(order({}));
+    await deploy(invokingAll({ id: 'b', src: 'kid' }));
     await snapshot();
     expect(cluster.timeline.toString()).toMatch(
-      naming('order/7', 'invoke "b"', 'state "open"', '`upgrade`', 'key "b"'),
+      naming('order/7', 'invoke "b"', 'state "open"', 'STATECHART_INVOKE_NOT_RUNNING'),
     );
-    await deploy(
-      withId('b'),
-      upgradeTo(({ children }) => ({ children: { b: children.a } })),
-    );
-    await snapshot();
-    await until(65);
-    expect((await snapshot()).value).toBe('end');
   });
 
   it('the log does not name an invoke that has finished', async () => {
@@ -553,6 +572,35 @@ describe.each(
           children: { [child]: { ...children['0.a'], src: `xstate.invoke.${child}` } },
         }),
         'open',
+      ],
+      [
+        'an invoke has another id',
+        invokingAll({ id: 'a', src: 'kid', onDone: 'end' }),
+        invokingAll({ id: 'b', src: 'kid', onDone: 'end' }),
+        naming('actor "a"', 'the key "b" and the src "kid"'),
+        ({ children }: any) => ({ children: { b: children.a } }),
+        'open',
+      ],
+      [
+        'an invoke without an id has other logic',
+        invoking(never),
+        invoking('pay', {}, { pay: never }),
+        `the key "${child}" and the src "pay"`,
+        ({ children }: any) => ({ children: { [child]: { ...children[child], src: 'pay' } } }),
+        'open',
+      ],
+      [
+        'the state around a history has another name',
+        pausing('order'),
+        machine({
+          id: 'order',
+          initial: 'off',
+          states: { off: {}, up: { initial: 'second', states: { second: {}, last: { type: 'history' } } } },
+        }),
+        naming('history state "order.on.last"', '"order.up.last"'),
+        () => ({ historyValue: { 'order.up.last': [{ id: 'order.up.second' }] } }),
+        'off',
+        ['next', 'pause'],
       ],
       [
         'a new delay throws',

@@ -122,7 +122,7 @@ export class StatechartProcess {
     return fitted(this.#parts.logic, saved, {
       label,
       warn: (per, message) =>
-        system.logger.report('STATECHART_CHILD_LOST', `${label} ${message}`, { key, per }),
+        system.logger.report('STATECHART_INVOKE_NOT_RUNNING', `${label} ${message}`, { key, per }),
     });
   }
 

@@ -1,6 +1,7 @@
 /**
  * Fits a saved state to the machine of the running code, before XState restores it. XState would crash on a
- * missing state without saying what to do, and would ignore one in a child machine or in a history.
+ * missing state without saying what to do, and would ignore one in a child machine or in a history. It would
+ * also drop a child whose logic is missing.
  *
  * XState derives the ids of states, and of invoked actors, from the id of the machine and the names of the
  * states. So this file also replaces the ids that a deploy has changed.
@@ -14,13 +15,18 @@ import { activeStates, innerStates, isInside, pathOfId, stateName } from './stat
 /** The prefix of the `src` that XState gives to logic that is written in an `invoke`. */
 const INLINE = 'xstate.invoke.';
 
+/** The id that XState gives to an `invoke` without one: its index, and the id of its state. */
+const POSITION = /^(\d+)\.(.*)$/s;
+/** The id that XState gives to a spawned child without one. */
+const SPAWNED = /^x:\d/;
+
 const UPGRADE = "Raise the entity's `version`, and let `upgrade`";
 
 interface RestoreOptions {
   /** The name of the process for errors: `order/7`. */
   readonly label: string;
-  /** Reports what the restored machine lacks. The message continues a sentence that begins with `label`. */
-  readonly warn: (part: string, message: string) => void;
+  /** Reports an invoke that does not run. The message continues a sentence that begins with `label`. */
+  readonly warn: (invoke: string, message: string) => void;
 }
 
 /** An actor in the saved state. */
@@ -47,7 +53,7 @@ const fail = ({ label, path }: Place, problem: string): Error => restoreError(la
 const field = ({ path }: Place, name: string): string =>
   `snapshot${path.map((id) => `.children[${JSON.stringify(id)}].snapshot`).join('')}.${name}`;
 
-/** @throws Error if the saved state names a state that the machine does not have */
+/** @throws Error if the machine has no place for a state, a history or a child that may still be needed */
 export function fitted(logic: AnyActorLogic, saved: unknown, options: RestoreOptions): StatechartState {
   const place: Place = { ...options, path: [], newIds: new Map() };
   const { snapshot, delays = [] } = (saved ?? {}) as Partial<StatechartState>;
@@ -114,16 +120,22 @@ function fitHistory(
 ): Record<string, AnyStateNode[]> {
   const find = (states: AnyStateNode[], id: string): AnyStateNode | undefined =>
     states.find((state) => state.id === id) ?? states.find((state) => hasPathOf(state, id));
+  const states = allStates(root);
+  const histories = states.filter(({ type }) => type === 'history');
+  const used = Object.keys(saved).map((id) => find(histories, id));
+  const unused = histories.filter((state) => !used.includes(state));
   const history: Record<string, AnyStateNode[]> = {};
   for (const [historyId, remembered] of Object.entries(saved)) {
-    const states = allStates(root);
-    const owner = find(states, historyId);
-    if (owner?.type !== 'history') {
-      place.warn(
-        `history ${historyId}`,
-        `has lost its history "${historyId}": the machine has no such history state any more`,
+    const entry = `${field(place, 'historyValue')}[${JSON.stringify(historyId)}]`;
+    const parent = historyId.includes('.') ? find(states, historyId.replace(/\.[^.]*$/, '')) : undefined;
+    const owner = find(histories, historyId) ?? unused.find((state) => state.parent === parent);
+    if (owner === undefined) {
+      // The history state was removed, so no transition can ask for this history.
+      if (parent !== undefined || unused.length === 0) continue;
+      throw fail(
+        place,
+        `the machine has no history state "${historyId}". ${UPGRADE} delete ${entry}, or move it to a key such as "${unused[0]!.id}"`,
       );
-      continue;
     }
     const inner = states.filter((state) => state !== owner.parent && isInside(state, owner.parent!));
     history[owner.id] = remembered.map(({ id }) => {
@@ -131,7 +143,7 @@ function fitHistory(
       if (state !== undefined) return state;
       throw fail(
         place,
-        `the machine has no state "${id}", which the history state ${stateName(owner.path)} remembers. ${UPGRADE} change or delete ${field(place, 'historyValue')}[${JSON.stringify(historyId)}]`,
+        `the machine has no state "${id}", which the history state ${stateName(owner.path)} remembers. ${UPGRADE} change or delete ${entry}`,
       );
     });
   }
@@ -160,6 +172,13 @@ function invokesOf(states: readonly AnyStateNode[], machine: AnyStateMachine): I
 const canContinue = ({ logic }: Invoke, { snapshot }: Children[string]): boolean =>
   snapshot.status === 'error' || isMachine(logic) === (snapshot.value !== undefined);
 
+/** An active child that no invoke continues. It was spawned, or a deploy has changed its invoke. */
+interface OtherChild {
+  readonly id: string;
+  readonly src: string;
+  readonly hasLogic: boolean;
+}
+
 function fitChildren(machine: AnyStateMachine, saved: Persisted, place: Place): Children {
   const { value, status, children = {} } = saved;
   const active = invokesOf(activeStates(machine.root, value!), machine);
@@ -168,6 +187,7 @@ function fitChildren(machine: AnyStateMachine, saved: Persisted, place: Place): 
   );
   const free = new Set(active.filter((one) => !current.includes(one)));
   const entries: [string, Children[string]][] = [];
+  const others: OtherChild[] = [];
   for (const [id, child] of Object.entries(children)) {
     const path = [...place.path, id];
     const isInline = child.src.startsWith(INLINE);
@@ -178,13 +198,9 @@ function fitChildren(machine: AnyStateMachine, saved: Persisted, place: Place): 
       (isInline
         ? invokesOf(allStates(machine.root), machine).find(({ src }) => src === child.src)?.logic
         : machine.implementations.actors[child.src]);
-    if (logic === undefined) {
-      const why = isInline
-        ? 'no state invokes it any more'
-        : `the machine has no actor "${child.src}" any more. Add it to setup({ actors }) again`;
-      place.warn(`child ${child.src}`, `has lost its child actor ${id}: ${why}`);
-      continue;
-    }
+    if (!isCurrent && next === undefined && child.snapshot.status === 'active')
+      others.push({ id, src: child.src, hasLogic: logic !== undefined });
+    if (logic === undefined) continue;
     if (next !== undefined) {
       free.delete(next);
       place.newIds.set(JSON.stringify(path), next.id);
@@ -192,25 +208,51 @@ function fitChildren(machine: AnyStateMachine, saved: Persisted, place: Place): 
     const snapshot = fitActor(logic, child.snapshot, { ...place, path });
     entries.push([next?.id ?? id, { ...child, src: next?.src ?? child.src, snapshot }]);
   }
-  // A child with another id is no certain successor: the machine may have spawned it.
-  for (const { id, src, state } of status === 'active' ? free : [])
-    if (!entries.some(([key]) => key === id))
-      place.warn(
-        `invoke ${id} ${src}`,
-        `does not run the invoke "${id}" of the state ${stateName(state.path)}, because ${field(place, 'children')} has no such child. Send an event that enters the state again. Or, if the invoke had another id or position, restore that, or raise the entity's \`version\` and let \`upgrade\` give its child the key "${id}" and the src "${src}"`,
-      );
+  if (status !== 'active') return Object.fromEntries(entries);
+  const idle = [...free].filter(({ id }) => !entries.some(([key]) => key === id));
+  for (const other of others) checkChild(other, idle, place);
+  for (const { id, src, state } of idle)
+    place.warn(
+      `${id} ${src}`,
+      `does not run the invoke "${id}" of the state ${stateName(state.path)}, because ${field(place, 'children')} has no such child. Send an event that enters the state again, or raise the entity's \`version\` and let \`upgrade\` add a child with the key "${id}" and the src "${src}"`,
+    );
   return Object.fromEntries(entries);
 }
 
 /**
+ * A child may go on alone if it has its logic, and may end if a deploy has removed its invoke.
+ *
+ * @param idle - the invokes of the active states that have no child
+ * @throws Error if the child would be lost, or if a state might wait for ever for its result
+ */
+function checkChild({ id, src, hasLogic }: OtherChild, idle: readonly Invoke[], place: Place): void {
+  const remove = `${UPGRADE} delete it from ${field(place, 'children')}`;
+  const wasInvoked = src.startsWith(INLINE) || POSITION.test(id);
+  if (!hasLogic && !wasInvoked)
+    throw fail(
+      place,
+      `the child actor "${id}" needs the logic "${src}". Add that to setup({ actors }) again. ${remove} if it is not needed`,
+    );
+  const heir = hasLogic ? idle.find((one) => one.src === src) : idle[0];
+  if (heir === undefined || (hasLogic && SPAWNED.test(id))) return;
+  throw fail(
+    place,
+    `no invoke continues the child actor "${id}", and an invoke of the state ${stateName(heir.state.path)} has no child. ${remove}, or give it the key "${heir.id}" and the src "${heir.src}"`,
+  );
+}
+
+/**
  * Returns the `invoke` that continues a child whose state has got another id or name, or whose invoke has got
- * another position.
+ * another position, or whose logic has got another name.
  *
  * @param free - the invokes of the active states that have no child
  */
 function successor(id: string, child: Children[string], free: Invoke[], place: Place): Invoke | undefined {
+  const named = POSITION.test(id) ? undefined : free.find((one) => one.id === id && canContinue(one, child));
+  // A child whose logic still exists finishes with that logic.
+  if (named !== undefined && !(child.src in named.state.machine.implementations.actors)) return named;
   const isInline = child.src.startsWith(INLINE);
-  const [, index, stateId] = /^(\d+)\.(.*)$/s.exec(isInline ? child.src.slice(INLINE.length) : id) ?? [];
+  const [, index, stateId] = POSITION.exec(isInline ? child.src.slice(INLINE.length) : id) ?? [];
   if (stateId === undefined) return undefined;
   const similar = free.filter(
     (one) => (isInline ? one.src.startsWith(INLINE) : one.src === child.src) && canContinue(one, child),
