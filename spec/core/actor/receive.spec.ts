@@ -1,6 +1,16 @@
 /** `self.receive` in a method of an actor, and the calls that it passes over. */
 import { beforeEach, expect, it } from 'vitest';
-import { actor, atom, entity, hosts, memory, type Node, tuple, withContext } from '../../../src/index.ts';
+import {
+  type ActorSelf,
+  actor,
+  atom,
+  entity,
+  hosts,
+  memory,
+  type Node,
+  tuple,
+  withContext,
+} from '../../../src/index.ts';
 import { startEach, useCluster } from '../../support/simulated.ts';
 
 const [A, B, C] = ['a@a.sim', 'b@b.sim', 'c@c.sim'] as const;
@@ -97,13 +107,42 @@ it('a drain waits for a method that waits in receive', async () => {
   expect(await cluster.run(received)).toBe('late');
 });
 
-it('the log says that a receive outside of the handlers misses a message', async () => {
+it('a receive outside of the handlers gets its message, and onMessage gets the others', async () => {
   const desk = a.spawn(Desk);
   await cluster.run(a.call(desk, 'receiveLater', 2_000));
-  a.send(desk, 'go');
+  for (const message of ['wait', 'go', 'go']) a.send(desk, message);
   await cluster.advance(3_000);
-  expect(events).toEqual(['go', 'received late']);
-  expect(cluster.timeline.toString()).toMatch(/desk.*self\.receive\(\).*RECEIVE_OUTSIDE_HANDLER/);
+  expect(events).toEqual(['wait', 'received go', 'go']);
+});
+
+it.each(['an actor', 'an entity'])(
+  'a loop outside of the handlers of %s receives a burst, but no call',
+  async (kind) => {
+    const setup = (self: ActorSelf) => {
+      const loop = async () => {
+        for (let left = 3; left > 0; left--) events.push(await self.receive());
+      };
+      return { listen: () => void loop(), hello: () => 'hello' };
+    };
+    const Looping = entity('looping', setup);
+    const node = await cluster.start('d', { entities: [Looping] });
+    const to = kind === 'an actor' ? node.spawn(actor('looping', setup)) : Looping('1');
+    await cluster.run(node.call(to, 'listen'));
+    expect(await cluster.run(node.call(to, 'hello'))).toBe('hello');
+    for (const message of [1, 2, 3]) node.send(to, message);
+    await cluster.advance(100);
+    expect(events).toEqual([1, 2, 3]);
+  },
+);
+
+it('a guard that throws outside of the handlers fails only its receive', async () => {
+  const Picky = actor('picky', (self) => {
+    self.receive((one) => (one as { at(i: number): boolean }).at(0)).catch(({ name }) => events.push(name));
+    self.onMessage((message) => events.push(message));
+  });
+  a.send(a.spawn(Picky), 7);
+  await cluster.advance(100);
+  expect(events).toEqual([7, 'TypeError']);
 });
 
 it.each([A, B])('%s is not told `draining` by a method that has run and got that reason', async (from) => {

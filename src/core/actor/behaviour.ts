@@ -429,8 +429,10 @@ export class ActorBehaviour implements Behaviour {
     }
     const hooks = this.#hooks;
     if (hooks !== undefined) {
-      if (message instanceof Down && hooks.onDown !== undefined) return this.run(hooks.onDown, message);
-      if (message instanceof Exit && hooks.onExit !== undefined) return this.run(hooks.onExit, message);
+      if (message instanceof Down && hooks.onDown !== undefined)
+        return this.#offer(message) ?? this.run(hooks.onDown, message);
+      if (message instanceof Exit && hooks.onExit !== undefined)
+        return this.#offer(message) ?? this.run(hooks.onExit, message);
     }
     return this.#handleMessage(message);
   }
@@ -447,7 +449,15 @@ export class ActorBehaviour implements Behaviour {
     return extras?.supervises === true && message.pid === system.outside.pid;
   }
 
+  /** A `receive` that waits outside of the handlers comes before them, as it does while one of them runs. */
+  #offer(message: unknown): Promise<unknown> | undefined {
+    const process = this.#process;
+    return process.isReceiving ? process.receives.offer(message) : undefined;
+  }
+
   #handleMessage(message: unknown): unknown {
+    const received = this.#offer(message);
+    if (received !== undefined) return received;
     const hooks = this.#hooks;
     if (hooks !== undefined) {
       const { onMessage } = hooks;

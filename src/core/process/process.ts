@@ -515,7 +515,7 @@ export class Process implements Runnable, Caller, RejectionOwner {
       if (behaviour.yields?.()) return;
       this.state = BUSY;
       try {
-        const message = this.isReceiving ? this.#takeDespiteReceive() : mailbox.shift();
+        const message = this.isReceiving ? this.takeAt(0) : mailbox.shift();
         const result = behaviour.handle(message);
         if (isPromise(result)) {
           mailbox.handling = message;
@@ -540,12 +540,6 @@ export class Process implements Runnable, Caller, RejectionOwner {
         return;
       }
     }
-  }
-
-  #takeDespiteReceive(): unknown {
-    const message = this.takeAt(0);
-    if (!this.behaviour!.hides?.(message)) this.receives.warnOfMiss();
-    return message;
   }
 
   #terminate(): void {

@@ -139,11 +139,26 @@ export class Receives {
     for (const receive of this.#pending) if (receive.checked > index) receive.checked -= 1;
   }
 
-  /** Called when the handlers of an actor get the oldest message, although a `receive` may want it. */
-  warnOfMiss(): void {
-    const { label, system } = this.#process;
-    const line = `${label} gives a message to its handlers while a self.receive() waits outside of its handlers, which may miss it. Await receive() in a method, or use self.onMessage()`;
-    system.logger.report('RECEIVE_OUTSIDE_HANDLER', line, { key: this.#process.fullKey });
+  /**
+   * Gives a message that has left the mailbox to the oldest `receive` that accepts it. Such a `receive` waits
+   * outside of the handlers of an actor.
+   * @returns the promise of that `receive`. Until it is settled, a loop could miss the next message
+   */
+  offer(message: unknown): Promise<unknown> | undefined {
+    for (const receive of [...this.#pending]) {
+      try {
+        if (receive.guard !== undefined && !receive.guard(message)) continue;
+      } catch (error) {
+        this.#remove(receive);
+        receive.reject(error);
+      }
+      // A guard may also have aborted the signal of this `receive`.
+      if (!this.#pending.includes(receive)) continue;
+      this.#remove(receive);
+      receive.resolve(message);
+      return receive.promise;
+    }
+    return undefined;
   }
 
   /** These rejections never count as unhandled. */

@@ -151,7 +151,7 @@ export class Self {
   /**
    * Takes the oldest message out of the mailbox, or waits for one. With a guard, it takes the oldest message
    * for which the guard returns true. All other messages stay in the mailbox. Calls are messages too, so in
-   * an actor use a guard, and await it in a handler: while none runs, messages go to the handlers. In an
+   * an actor use a guard. While no handler runs, the handlers get each message that it does not take. In an
    * entity, give it a `timeout`: a move waits for the handler, while the message may wait at the new owner.
    * The handler's own call can then fail, so prefer a task that waits with `until`.
    * @throws CallTimeoutError after `timeout` ms
