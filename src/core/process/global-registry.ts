@@ -127,8 +127,8 @@ export interface GlobalRegistry {
 
   /**
    * Sets a lock on several nodes, as Erlang's `global:set_lock/3` does. While it is set, no other requester
-   * can lock the same resource. The other nodes free it if this node is silent for `netTickTime`. Nothing
-   * tells you of that, so prefer `trans()`.
+   * can lock the same resource. The other nodes free it if this node is silent for `netTickTime`. Only
+   * `delLock()` tells you of that, so prefer `trans()`.
    *
    * @param id - `tuple(resource, requester)`, two values of your choice. Any other value is the resource.
    * Then the process that holds the lock is the requester.
@@ -137,7 +137,10 @@ export interface GlobalRegistry {
    */
   setLock(id: unknown, options?: LockOptions): Promise<boolean>;
 
-  /** Frees a lock that was set with the same id and the same holder. */
+  /**
+   * Frees a lock that was set with the same id and the same holder.
+   * @throws NameTakenError or ExitError afterwards, as `trans()` does, if the lock may have been lost
+   */
   delLock(id: unknown, options?: LockOptions): Promise<void>;
 
   /**

@@ -375,6 +375,32 @@ describe('a holder that is cut off', () => {
     expect(lines).toEqual([expect.stringContaining('has lost the lock "lock": no majority')]);
   });
 
+  it('learns from delLock() that another process has had its lock of setLock()', async () => {
+    const { cluster, a, b, c } = await joinedCluster(3);
+    await cluster.run(a.global.setLock('lock'));
+    cluster.pause(a.name);
+    await cluster.run(
+      b.global.trans('lock', () => {}),
+      { withinMs: 100_000 },
+    );
+    cluster.resume(a.name);
+    await cluster.advance(30_000);
+    await expect(cluster.run(a.global.delLock('lock'))).rejects.toThrow('has lost the lock "lock"');
+    await cluster.run(a.global.delLock('lock'));
+    expect(await cluster.run(c.global.setLock('lock', { retries: 0 }))).toBe(true);
+  });
+
+  it('gets no error from delLock() if no node has freed the lock', async () => {
+    const { cluster, a, b } = await joinedCluster(3);
+    await cluster.run(a.global.setLock('lock'));
+    cluster.pause(a.name);
+    await cluster.advance(45_000);
+    cluster.resume(a.name);
+    await cluster.advance(10_000);
+    await cluster.run(a.global.delLock('lock'));
+    expect(await cluster.run(b.global.setLock('lock', { retries: 0 }))).toBe(true);
+  });
+
   it.each([
     ['is cut off', (cluster: SimCluster) => cluster.partition('a', ['b', 'c'])],
     ['is frozen', (cluster: SimCluster) => cluster.pause('a')],

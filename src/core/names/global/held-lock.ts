@@ -38,6 +38,11 @@ export interface Failure {
   readonly counts: boolean;
 }
 
+interface Loss {
+  readonly reason: Error;
+  readonly voters: readonly string[];
+}
+
 export const TAKEN: Failure = { why: 'another process has the lock', counts: true };
 const FAILURES = {
   refused: TAKEN,
@@ -63,7 +68,11 @@ export class HeldLock {
   #inRow: Lease | undefined;
   /** `broken`: the row has expired, and another requester may have had it. */
   #row: 'none' | 'asked' | 'broken' = 'none';
-  #loss: { readonly reason: Error; readonly voters: readonly string[] } | undefined;
+  #loss: Loss | undefined;
+  /** The first loss of a lock without a listener. */
+  #doubt: Loss | undefined;
+  /** Whether such a lock was free or had a rival. The nodes no longer show that once it is set again. */
+  #wasFreed = false;
   #timer: TimerHandle | undefined;
   #released: Promise<void> | undefined;
 
@@ -77,6 +86,12 @@ export class HeldLock {
 
   get isReleased(): boolean {
     return this.#released !== undefined;
+  }
+
+  /** Whether a lock without a listener may have been lost, so that `confirm` must decide. */
+  isInDoubt(): boolean {
+    this.check();
+    return this.#doubt !== undefined && !this.isReleased;
   }
 
   get #pauseMs(): number {
@@ -205,6 +220,8 @@ export class HeldLock {
     if (this.#loss !== undefined || this.isReleased) return;
     if (this.onLost === undefined) {
       this.#o.processes.logger.report('LOCK_LOST', reason.message, { per: this.#resource });
+      this.#doubt ??= { reason, voters: this.#voters };
+      this.#wasFreed ||= reason instanceof NameTakenError || this.#parted.size > 0;
       return;
     }
     this.#loss = { reason, voters: this.#voters };
@@ -252,6 +269,7 @@ export class HeldLock {
     this.#renew(node, async (askedMs) => {
       const answer = await this.#holders.renew(node);
       if (answer === 'held' || answer === 'set') this.#onNodes.confirmed(node, askedMs, this.#voters);
+      if (answer === 'set' && this.#doubt?.voters.includes(node)) this.#wasFreed = true;
       if (answer !== 'refused' && !(answer instanceof Pid)) return;
       if (this.#onNodes.refused(node, askedMs, answer) >= this.#pauseMs) this.#loseTo(node);
       // Until it has the lock, the node can help another one to a majority without it.
@@ -295,8 +313,9 @@ export class HeldLock {
   /** @throws the reason of a loss, unless all voters confirm that they have never freed the lock */
   async confirm(): Promise<void> {
     this.check();
-    if (this.#loss === undefined) return;
-    const { reason, voters } = this.#loss;
+    const loss = this.#loss ?? this.#doubt;
+    if (loss === undefined) return;
+    const { reason, voters } = loss;
     const holders = this.#holders;
     const canAsk = voters.every((node) => holders.nodes.includes(node) && holders.answers(node));
     const isCertain =
@@ -304,7 +323,7 @@ export class HeldLock {
     if (isCertain || !canAsk || this.isReleased) throw reason;
     const answers = voters.map(async (node) => (await holders.renew(node)) === 'held');
     if (this.#row !== 'none') answers.push(this.#keepRow());
-    if ((await Promise.all(answers)).includes(false)) throw reason;
+    if ((await Promise.all(answers)).includes(false) || this.#wasFreed) throw reason;
   }
 
   // ---- releasing

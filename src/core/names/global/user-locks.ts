@@ -78,16 +78,25 @@ export class UserLocks {
     await this.#free(lockOf(kept, owner.pid), owner, nodes);
   }
 
-  /** Frees what `set` has set on these nodes. @param next - takes its place */
+  /**
+   * Frees what `set` has set on these nodes.
+   * @param next - takes its place
+   * @throws the reason of a loss, after the lock is freed, unless there is a `next`
+   */
   async #free(lock: Lock, owner: Process, nodes: LockOptions['nodes'], next?: HeldLock): Promise<void> {
     const locks = this.#byOwner.get(owner) ?? new TermMap<HeldLock[]>();
     this.#byOwner.set(owner, locks);
     const earlier = locks.get(lock) ?? [];
     const freed = earlier.map(async (one) => {
-      await (nodes === undefined ? one.release() : one.releaseOn(nodes));
-      if (one.isReleased) this.#forget(one);
+      try {
+        if (next === undefined && one.isInDoubt()) await one.confirm();
+      } finally {
+        await (nodes === undefined ? one.release() : one.releaseOn(nodes));
+        if (one.isReleased) this.#forget(one);
+      }
     });
-    const left = [...earlier.filter(({ isReleased }) => !isReleased), ...(next ? [next] : [])];
+    const left = nodes === undefined ? [] : earlier.filter(({ isReleased }) => !isReleased);
+    if (next !== undefined) left.push(next);
     if (left.length > 0) locks.set(lock, left);
     else locks.delete(lock);
     await Promise.all(freed);
