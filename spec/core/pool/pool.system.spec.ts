@@ -25,6 +25,18 @@ describe('a pool', () => {
     expect(bytes.length).toBe(0);
   });
 
+  it('moves a marked buffer inside an argument or a result', async () => {
+    await using pool = await open();
+    const [bytes, kept] = [transfer(new Uint8Array([0, 255])), new Uint8Array(1)];
+    expect(await pool.client().echo({ images: [bytes, bytes], kept })).toEqual({
+      images: [new Uint8Array([0, 255]), new Uint8Array([0, 255])],
+      kept,
+    });
+    expect([bytes.length, kept.length]).toEqual([0, 1]);
+    expect(await pool.client().makeImage()).toEqual({ pixels: new Uint8Array([1, 2]) });
+    expect(await pool.client().keptBytes()).toBe(0);
+  });
+
   it('maps items in order, and counts those that are done', async () => {
     await using pool = await open({ size: 2 });
     const results = pool.map([30, 1, 2, 3], 'wait');

@@ -8,6 +8,7 @@ const Child = actor('child', () => ({ greet: (name: string) => `Hello ${name}` }
 export default actor('worker', (self, start: number = 0) => {
   if (start < 0) throw new RangeError('start is negative');
   let count = start;
+  const pixels = new Uint8Array([1, 2]);
   const seen: unknown[] = [];
   self.onDown((down: Down) => seen.push({ down: down.reason }));
   self.onMessage((message) => seen.push(message));
@@ -42,6 +43,8 @@ export default actor('worker', (self, start: number = 0) => {
       for (;;) lists.push(new Array(100_000).fill(lists.length));
     },
     invert: (bytes: Uint8Array) => transfer(bytes.map((byte) => 255 - byte)),
+    makeImage: () => ({ pixels: transfer(pixels) }),
+    keptBytes: () => pixels.length,
     failLater: (text: string) => {
       setImmediate(() => {
         throw new Error(text);

@@ -180,7 +180,7 @@ export const isCopiedWhole = (view: ArrayBufferView): boolean =>
   view.buffer.byteLength <= 2 * view.byteLength + SMALL_BYTES;
 
 /**
- * @param seen - gets objects of the value, for `largeBuffersIn`
+ * @param seen - gets objects of the value, for `largeBuffersIn` and `takeTransfers`
  * @throws EncodeError if the value cannot be encoded
  */
 export function pack(value: unknown, seen?: Set<object>): Packed {
@@ -264,11 +264,12 @@ export function snapshot(
   if (!args.some(needsCopy)) return args;
   // A string cannot change, so it needs no copy.
   const objects = args.map((one) => (typeof one === 'string' ? '' : one));
+  const seen = new Set<object>();
   // An OS process shares no memory, but `structuredClone` would.
   const packed =
-    isolation === 'process' && hasSharedMemory(objects, new Set()) ? encoded(objects) : pack(objects);
+    isolation === 'process' && hasSharedMemory(objects, new Set()) ? encoded(objects) : pack(objects, seen);
   // A mark is spent even if its buffer does not move.
-  const marked = takeTransfers(args);
+  const marked = takeTransfers(args, seen);
   const moved = moves ? marked : [];
   const clone = sendable(() => structuredClone({ packed, moved }, { transfer: moved }));
   const copy = (unpack(clone.packed) as unknown[]).map((one, at) => (one === '' ? args[at] : one));

@@ -156,7 +156,7 @@ export class PoolWorker implements StandInWorker {
     const data = pack(args, seen);
     const call = { kind: 'call', id, process: process.number, method, data, trace } as const;
     const ticket = this.#o.options.tasksPerWorker > 1 || this.streams > 0 ? this.tickets.take() : undefined;
-    let moved = takeTransfers(args);
+    let moved = takeTransfers(args, seen);
     // The pool may withdraw a task with a ticket, and needs its arguments then.
     if (task.ownsArgs && ticket === undefined) moved = [...new Set([...moved, ...largeBuffersIn(seen)])];
     try {

@@ -5,9 +5,9 @@ const lists = shared('transfers', () => new WeakMap<object, readonly ArrayBuffer
 
 /**
  * Lets a large value move between a pool and its workers without being copied. The sender cannot use its
- * buffers any more. Works for arguments of a task, and for its result. Copy bytes from an entity's `state`
- * before you transfer them, or calls to that key fail. In a step, transfer a copy too, because all attempts
- * share the body's variables, and a retry would find the buffer empty.
+ * buffers any more. Works anywhere in the arguments of a task, and in its result. Copy bytes from an entity's
+ * `state` before you transfer them, or calls to that key fail. In a step, transfer a copy too, because all
+ * attempts share the body's variables, and a retry would find the buffer empty.
  *
  * ```ts
  * import { actor, transfer } from 'beamish';
@@ -17,8 +17,8 @@ const lists = shared('transfers', () => new WeakMap<object, readonly ArrayBuffer
  * }));
  * ```
  *
- * A value that also contains Erlang terms, such as pids, is copied, but its sender still loses the buffers.
- * Nothing moves in a message to a worker's pid or to another node, or with `isolation: 'process'`.
+ * A value that also contains Erlang terms, such as pids, is copied, but its sender may still lose the
+ * buffers. Nothing moves in a message to a worker's pid or to another node, or with `isolation: 'process'`.
  *
  * @param buffers - the buffers to move. @default the buffer of `value`, unless `value` shows only a part of
  *   it
@@ -35,16 +35,19 @@ export function ownBuffers(value: object): readonly ArrayBuffer[] {
   return value.byteLength === value.buffer.byteLength ? [value.buffer] : [];
 }
 
-/** Returns the buffers that `transfer` has marked in these values or their list, and spends the marks. */
-export function takeTransfers(values: readonly unknown[]): ArrayBuffer[] {
+/**
+ * Returns the buffers that `transfer` has marked in these values or their list, and spends the marks.
+ * @param inner - the objects inside the values, as `pack` has seen them
+ */
+export function takeTransfers(values: readonly unknown[], inner: Iterable<object>): ArrayBuffer[] {
   const found: ArrayBuffer[] = [];
-  for (const value of [values, ...values]) {
+  for (const value of [values, ...values, ...inner]) {
     const buffers = markedIn(value as object);
     if (buffers === undefined) continue;
     lists.delete(value as object);
     found.push(...buffers);
   }
-  return found;
+  return found.length > 1 ? [...new Set(found)] : found;
 }
 
 /** Returns the buffers that `transfer` has marked in a value, and leaves the mark. */

@@ -222,7 +222,8 @@ class Worker implements Parent {
       if (caller.pendingCalls !== undefined) this.#calls.set(id, caller.pendingCalls);
       const result = await answer;
       if (from === undefined) system.keepStream(result);
-      this.#send({ kind: 'answer', id, result: pack(result) }, takeTransfers(copy ?? [result]));
+      const seen = new Set<object>();
+      this.#send({ kind: 'answer', id, result: pack(result, seen) }, takeTransfers(copy ?? [result], seen));
     } catch (error) {
       this.#send({ kind: 'answer', id, error: packAnyway(error) });
     }
@@ -284,9 +285,10 @@ class Worker implements Parent {
 
   #do(pid: Pid, id: number | undefined, what: string, args: readonly unknown[]): void {
     const trace = activeTrace(this.#system.tracing);
+    const seen = new Set<object>();
     this.#send(
-      { kind: 'do', id, process: numberOf(pid), what, args: pack(args), trace },
-      takeTransfers(args),
+      { kind: 'do', id, process: numberOf(pid), what, args: pack(args, seen), trace },
+      takeTransfers(args, seen),
     );
   }
 
