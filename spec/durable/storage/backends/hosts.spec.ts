@@ -131,6 +131,22 @@ it.runIf(process.platform === 'linux')(
   },
 );
 
+it.runIf(process.platform === 'linux')('a host whose weak lock has failed takes it later', async () => {
+  const entry = enter();
+  onTestFinished(() => entry.close());
+  const file = join(entry.list.folder, entry.list.ids()[0]);
+  // Reading the file drops the lock, and a folder in its place fails the next attempt.
+  readFileSync(`${file}.lock`);
+  rmSync(file);
+  rmSync(`${file}.lock`);
+  mkdirSync(`${file}.lock`);
+  await entry.refresh();
+  expect(JSON.parse(readFileSync(file, 'utf8')).hasWeakLock).toBe(false);
+  rmSync(`${file}.lock`, { recursive: true });
+  await entry.refresh();
+  expect(JSON.parse(readFileSync(file, 'utf8')).hasWeakLock).toBe(true);
+});
+
 it('no knock has the name of an answered one, which a network volume may still cache', async () => {
   const entry = listedAs({ boot: 'another', machine: 'another', isOnNetwork: true });
   const list = new HostList(path);

@@ -20,6 +20,9 @@ import { type Entry, HostList, identityOf, type ListedNode } from './list.ts';
 /** The last host that stops removes the folder, perhaps just as another host writes into it. */
 const WRITE_ATTEMPTS = 3;
 
+/** A copy of the folder can spoil an attempt to take a weak lock. Some volumes fail every attempt. */
+const LOCK_ATTEMPTS = 10;
+
 const numberOf = (id: string): number => Number.parseInt(id, 10);
 
 const isBefore = (one: string, other: string): boolean =>
@@ -38,6 +41,8 @@ export class OwnEntry {
   #id = '';
   #folderIdentity = '';
   #lock: Lock | undefined;
+  /** The attempts in a row that have not got the weak lock. */
+  #failedLocks = 0;
   #isClosed = false;
 
   /** Lists the host behind all others. An error goes into `failure`, which the caller reports. */
@@ -89,7 +94,10 @@ export class OwnEntry {
     writeFileSync(`${file}.new`, '');
     this.#unlock();
     if (hasLock) this.#lock = takeLock(`${file}.lock`);
-    else if (globalThis.process.platform === 'linux') this.#lock = tryLock(`${file}.lock`);
+    else if (globalThis.process.platform === 'linux') {
+      this.#lock = tryLock(`${file}.lock`);
+      this.#failedLocks = this.#lock === undefined ? this.#failedLocks + 1 : 0;
+    }
     const locks = { hasLock, hasWeakLock: !hasLock && this.#lock !== undefined };
     const entry: Entry = { ...this.#node, ...process, folder: this.list.identity(), isOnNetwork, ...locks };
     writeFileSync(`${file}.new`, JSON.stringify(entry));
@@ -113,7 +121,9 @@ export class OwnEntry {
     if (this.#isClosed) return;
     if (!this.knowsEarlier) return this.#enter();
     const isListed = stats && identityOf(stats) === this.#folderIdentity && names.includes(this.#id);
-    if (!isListed || this.#lock?.isHeld() === false || this.failure !== undefined) this.#write();
+    const triesAgain = this.#failedLocks > 0 && this.#failedLocks < LOCK_ATTEMPTS;
+    if (!isListed || triesAgain || this.#lock?.isHeld() === false || this.failure !== undefined)
+      this.#write();
     for (const name of names)
       if (name.startsWith(`${this.#id}.knock`)) attempt(() => rmSync(join(folder, name)));
     this.earlier = this.list.ids(names).filter((id) => isBefore(id, this.#id));
