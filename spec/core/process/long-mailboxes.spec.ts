@@ -54,6 +54,7 @@ describe('the warning about a long mailbox', () => {
       /^MAILBOX_GROWING .*\(slow, registered as stock\).* 1000 .* 1 MiB.* 61% .*\(feeder\)/,
     );
     expect(lines()[0]).toContain(`from ${system.lookup(main!)!.describe()}`);
+    expect(lines()[0]).toContain('pool.map()');
     expect(system.info(slow)!.messageQueueLength).toBe(3_499);
   });
 

@@ -95,7 +95,7 @@ export class LongMailboxes {
       'MAILBOX_GROWING',
       `${process.describe()} handles messages more slowly than they arrive: ${length} are waiting ` +
         `(about ${Math.ceil(bytes / 2 ** 20)} MiB), ${share}% of the latest came from ${this.#describeSender(sender)}. ` +
-        'Let the sender wait for answers (use call), or limit the mailbox (the option mailbox of spawn)',
+        'Let the sender await calls, or set the option mailbox of the process or entity. For the workers of a pool, use pool.map()',
       { key: process.fullKey },
     );
   }

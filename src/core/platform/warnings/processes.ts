@@ -120,14 +120,15 @@ export const PROCESS_WARNINGS = {
   LOCK_DATABASE_FAILED: ['warn', 'registry', 'minute'],
   /**
    * Another process may get a lock of `setLock()` that this node has held. The lock is set again if it is
-   * free. Check the cause that the line names, and prefer `trans()`, whose signal tells the holder.
+   * free, and `delLock()` rejects unless the lock was held throughout. Check the cause that the line names.
+   * The signal of `trans()` tells a holder sooner.
    */
   LOCK_LOST: ['warn', 'registry', 'minute'],
   /**
    * A process handles messages more slowly than they arrive, so its mailbox takes more and more memory. Let
    * the sender that the line names wait for answers, with a call instead of a cast. Or limit the mailbox with
-   * the option `mailbox` of `spawn`. The line repeats only if the mailbox has grown further, and at most once
-   * a minute for each process.
+   * the option `mailbox`. A pool lacks that option, so give it work with `pool.map()`. The line repeats only
+   * if the mailbox has grown further, and at most once a minute for each process.
    */
   MAILBOX_GROWING: ['warn', 'process', 'always'],
   /**
@@ -152,12 +153,6 @@ export const PROCESS_WARNINGS = {
    */
   PROCESS_CRASHED: ['error', 'process', 'always'],
   /**
-   * An actor waits in `self.receive()` outside of its handlers, while its handlers also take messages from
-   * the mailbox. So `receive()` may miss the message that it waits for. Await `receive()` inside a method, or
-   * use `self.onMessage()`.
-   */
-  RECEIVE_OUTSIDE_HANDLER: ['warn', 'process', 'hour'],
-  /**
    * Another node has asked this node to run a function without waiting for the result, as with `:erpc.cast`,
    * and that has failed. The sender gets no error. Check that this node offers the module and the function,
    * and check the arguments.
@@ -169,11 +164,10 @@ export const PROCESS_WARNINGS = {
    */
   SHUTDOWN_TIMEOUT: ['warn', 'process', 'always'],
   /**
-   * The saved state of a statechart does not fit its machine, usually after a deploy. The statechart goes on
-   * without a child actor, an `invoke` or a history. If it needs that part, restore the logic, the id or the
-   * position that the part had. Or raise the entity's `version`, and let `upgrade` change the saved state.
+   * A deploy has added an `invoke` to a state that a key was already in. XState starts an `invoke` only when
+   * its state is entered. If such keys need it, send them an event that enters the state again.
    */
-  STATECHART_CHILD_LOST: ['warn', 'process', 'minute'],
+  STATECHART_INVOKE_NOT_RUNNING: ['warn', 'process', 'minute'],
   /**
    * A function that you gave to `filter()` or `map()` of a stream has thrown. A browser misses that item, and
    * for any other reader the stream ends with an error. Fix the error that the line shows.
