@@ -169,6 +169,18 @@ describe('Beamish.Entity in Elixir', needs('Erlang', 'Elixir'), () => {
     ).toBe('{7, 1}');
   });
 
+  it('the result of a run passes the middleware, also after a lost connection', async () => {
+    expect(
+      await run(`
+        job = {"job", "signed"}
+        task = start_run.(job, fn -> Beamish.Entity.call(job, {:run, 7}, context: %{signs: true}) end)
+        until.(fn -> awaits?.(task) end)
+        Node.disconnect(:"one@127.0.0.1")
+        Beamish.Entity.call(job, :go, timeout: 60_000)
+        Task.await(task, :infinity)`),
+    ).toBe('[7, "run", 7]');
+  });
+
   it('a reader learns its position, and begins after it', async () => {
     expect(
       await run(`

@@ -4,7 +4,7 @@ import { afterEach, expect, it, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { connect } from '../../../src/bridges/browser/index.ts';
 import { serve } from '../../../src/bridges/web/index.ts';
-import { entity, memory, ReplyError } from '../../../src/index.ts';
+import { type AroundCall, entity, memory, ReplyError } from '../../../src/index.ts';
 import { useNodes } from '../../support/nodes.ts';
 import { listening } from './connected.ts';
 
@@ -38,8 +38,8 @@ const Job = entity('job', { state: { starts: 0, answer: '' } }, (self) => {
   };
 });
 
-async function servedJob(count = 1) {
-  const node = await nodes.start({ entities: [Job], storage: memory() });
+async function servedJob(count = 1, aroundCall?: AroundCall) {
+  const node = await nodes.start({ entities: [Job], storage: memory(), aroundCall });
   const world = { isAllowed: true, got: [], sockets: [], served: [], urls: [] };
   for (let at = 0; at < count; at++) {
     const server = createServer().on('connection', (socket) => world.sockets.push(socket));
@@ -85,6 +85,21 @@ it.each([{}, { retry: true }, { idempotencyKey: 'k' }])(
     cut();
     await job.answer('done');
     expect([await result, await job.starts()]).toEqual(['done', 1]);
+  },
+);
+
+it.each([{}, { idempotencyKey: 'k' }])(
+  'gets the result through the middleware, also after a lost connection: %o',
+  async (options) => {
+    const { browser, started, job, cut } = await servedJob(1, async ({ method }, next) =>
+      method === 'run' ? `${await next()} and checked` : next(),
+    );
+    const result = browser().job('a', options).run();
+    expect(String(await started(1))).not.toContain('ada');
+    cut();
+    await started(2);
+    await job.answer('done');
+    expect(await result).toBe('done and checked');
   },
 );
 

@@ -348,10 +348,7 @@ describe('a queue in aroundCall', () => {
     expect(String(stdout).trim()).toBe('over quota,ReplyError');
   });
 
-  it.each([
-    ['async', 'ReplyError', /^$/],
-    ['', 'admin', /read of a .*AROUND_CALL_NOT_ASYNC/],
-  ])("refuses or logs a first call that the program's own job goes on with: %s", (word, answer, logged) => {
+  it.each(['async', ''])("refuses a first call that the program's own job goes on with: %s", (word) => {
     const program = `
       import { actor, startNode, withContext } from '${compiled('src/index')}';
       let park;
@@ -366,8 +363,8 @@ describe('a queue in aroundCall', () => {
       console.log(await answer);
       await node.stop();`;
     const { stdout, stderr } = spawnSync(process.execPath, ['--input-type=module', '-e', program]);
-    expect(String(stdout).trim()).toBe(answer);
-    expect(String(stderr)).toMatch(logged);
+    expect(String(stdout).trim()).toBe('ReplyError');
+    expect(String(stderr)).toBe('');
   });
 
   it('gives no method the context of a job of the program', async () => {

@@ -6,6 +6,7 @@ import type { TraceContext } from '../../core/platform/tracing.ts';
 import {
   type AnyDestination,
   AWAIT_RUN,
+  awaitArgs,
   type Caller,
   type Deadline,
   deadlineAfter,
@@ -156,11 +157,11 @@ export class Calls {
       const value = await this.#turns.take(target, check, signal, () =>
         resumed === undefined
           ? this.#ask(request, to, context, { ...options, once, deadline })
-          : this.#ask({ method: AWAIT_RUN, args: [resumed] }, to, undefined, options),
+          : this.#ask({ method: AWAIT_RUN, args: awaitArgs(resumed, request) }, to, context, options),
       );
       return ticketIn(value) === undefined
         ? value
-        : await this.runs.wait(message, once, value as Tuple, signal);
+        : await this.runs.wait(message, request.args, once, value as Tuple, signal);
     };
     const value = await (system.tracing?.browserCall({ node: system.node, actor, method }, ask) ?? ask());
     const { args } = request;

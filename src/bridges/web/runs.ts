@@ -4,13 +4,13 @@
  * When a run has started, the page gets a signed ticket. After a lost connection, it sends its call again
  * with that ticket. The call passes the checks, and then only waits: the method does not run again.
  */
-import { awaitRun, type Once, ticketIn } from '../../core/process/index.ts';
+import { awaitRun, FILTERED, type Once, ticketIn } from '../../core/process/index.ts';
 import type { Tuple } from '../../core/term/tuple.ts';
 import { Leaving, Refusal } from './failures.ts';
 import type { CallMessage } from './messages.ts';
 import type { Page } from './page.ts';
 
-/** Without more, it stands for the idempotency key of the call, whose id would tell the user's id. */
+/** Without an id, it stands for the idempotency key of the call, whose id would tell the user's id. */
 const RUN = 'run_';
 
 export class Runs {
@@ -30,7 +30,8 @@ export class Runs {
   resumedBy(message: CallMessage, once: Once | undefined): string | undefined {
     if (!message[7]?.startsWith(RUN)) return undefined;
     const signed = this.#page.options.tickets.verify(this.#subjectOf(message), message[7]);
-    const ticket = signed === RUN ? once?.id : signed?.slice(RUN.length);
+    const rest = signed?.slice(RUN.length);
+    const ticket = rest === '' || rest === FILTERED ? once && rest + once.id : rest;
     if (ticket !== undefined) return ticket;
     throw new Refusal(
       'ConnectionError',
@@ -39,16 +40,24 @@ export class Runs {
   }
 
   /** Returns the result of the run. */
-  wait(message: CallMessage, once: Once | undefined, handle: Tuple, signal: AbortSignal): Promise<unknown> {
+  wait(
+    message: CallMessage,
+    args: readonly unknown[],
+    once: Once | undefined,
+    handle: Tuple,
+    signal: AbortSignal,
+  ): Promise<unknown> {
     const [, id, , , method] = message;
-    const { system, tickets } = this.#page.options;
-    const position = ticketIn(handle) === once?.id ? RUN : RUN + ticketIn(handle);
+    const { system, tickets, context } = this.#page.options;
+    const ticket = ticketIn(handle)!;
+    const mark = ticket.startsWith(FILTERED) ? FILTERED : '';
+    const position = RUN + (ticket.slice(mark.length) === once?.id ? mark : ticket);
     signal.throwIfAborted();
     this.#page.send(['started', id, tickets.issue(this.#subjectOf(message), position)]);
     if (this.#isLeaving) throw new Leaving();
     let end = (): void => {};
     return new Promise((resolve, reject) => {
-      const stop = awaitRun(system, handle, { method, resolve, reject });
+      const stop = awaitRun(system, handle, { method, args, context, resolve, reject });
       signal.addEventListener('abort', () => reject(signal.reason));
       this.#waits.add(reject);
       end = () => {

@@ -1,6 +1,6 @@
 /**
  * The context of a call: values such as the user or a request id, which travel with the call and with all
- * calls that its method makes. Nothing here costs time until a program uses `withContext` or async
+ * calls that its method makes. Nothing here costs time until a program uses `withContext` or
  * middleware, or a call arrives with a context.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
@@ -8,7 +8,6 @@ import { checkPlain, isPlain, wrongOption } from '../checks.ts';
 import { shared } from '../copies.ts';
 import { messageOf } from '../errors.ts';
 import type { Rejections } from './index.ts';
-import { isPromise } from './listeners.ts';
 import { currentScope, type Scope } from './scope.ts';
 import type { TraceContext, Tracing } from './tracing.ts';
 
@@ -99,28 +98,12 @@ export function withContext<T>(values: CallContext, run: () => T): T {
 /**
  * Calls middleware with a `next` that never runs with the context of other code. A queue calls `next` from
  * the job before it, and so in that job's context.
- *
- * To enter a context slows each `await`. So a call enters none while the program has used none, and its
- * middleware has always called `next` at once. If such a call then waits, a context of no other call may be
- * its middleware's or a stranger's. The call takes it, and `onDoubt` is called. That happens at most once,
- * and never if `isAsync`.
  */
-export function keepingContext<T>(
-  next: () => T,
-  middleware: (next: () => T) => T,
-  { isAsync, onDoubt }: { readonly isAsync: boolean; onDoubt(): void },
-): T {
-  const isEarly = state.storage === undefined && !isAsync;
-  let hasRun = false;
-  let hasWaited = false;
+export function keepingContext<T>(next: () => T, middleware: (next: () => T) => T): T {
   const sent = activeContext();
   const call: HookedCall = { base: Object.freeze({ ...sent }), hasAdded: false };
   const find = (): CallContext => {
     const found = activeContext();
-    if (isEarly && found !== undefined && !hooked.calls.has(found)) {
-      hooked.calls.set(found, call);
-      if (hasWaited) onDoubt();
-    }
     const owner = found && hooked.calls.get(found);
     if (owner === call) return found!;
     // No context, or just another caller's: neither the job nor the middleware has added anything.
@@ -128,18 +111,13 @@ export function keepingContext<T>(
     throw new Error(NEXT_IN_OTHER_CONTEXT);
   };
   const kept = (): T => {
-    hasRun = true;
     const own = find();
     // A copy, because what the method adds is not the middleware's.
     return inContext(own === call.base ? sent : Object.freeze({ ...own }), next);
   };
   hooked.calls.set(call.base, call);
   hooked.finders.set(kept, find);
-  if (!isEarly) return inContext(call.base, () => middleware(kept));
-  const result = middleware(kept);
-  hasWaited = !hasRun && isPromise(result);
-  if (hasWaited) state.storage ??= new AsyncLocalStorage();
-  return result;
+  return inContext(call.base, () => middleware(kept));
 }
 
 /** Returns a copy, so that methods see the same values on every node. @throws OptionsError */

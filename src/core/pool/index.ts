@@ -300,7 +300,7 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
     };
     return (async () => {
       try {
-        return await around(hook, this.#system.logger, call, next);
+        return await around(hook, call, next);
       } finally {
         // The middleware may have answered without a task.
         release();

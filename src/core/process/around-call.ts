@@ -2,7 +2,7 @@
 import { messageOf, ReplyError } from '../errors.ts';
 import { activeContext, type CallContext, keepingContext, NO_CONTEXT } from '../platform/call-context.ts';
 import { isPromise } from '../platform/listeners.ts';
-import type { Logger } from '../platform/logger.ts';
+import { copyToSend, withCopiedData } from '../term/copy.ts';
 import { isOfProgram } from './drain.ts';
 import type { Process } from './process.ts';
 import { asRefusal, hookError } from './reasons.ts';
@@ -31,10 +31,13 @@ export interface IncomingCall {
  * has ended, even if the middleware times out earlier. Elixir can attach a context only with
  * `Beamish.Entity`: a `GenServer.call` has none, and a refusal gives it `{:error, message}`.
  *
- * From a pool, or an entity with `state`, `next()` gives a copy of the result's plain data, and the receipt
- * of an idempotency key keeps the original. From other actors it gives the method's own object, so copy that
- * before you change it. Except from a pool, middleware gets the answer of a deferred reply or of `task.run()`
- * only when a call is repeated. So remove secrets from such an answer where you make it.
+ * `next()` gives a copy of the result's plain data, and the receipt of an idempotency key keeps the original.
+ * Only a local call to a pid or a local name shares the method's own object, so copy that before a change.
+ *
+ * If an entity with `state` answers with `self.deferReply()` or `task.run()`, `next()` gives an empty object.
+ * Middleware that uses its fields or replaces it is called again, and `next()` then gives the answer. Other
+ * middleware does not see that answer or its error. Nor does any see the outcome of a child run, or the
+ * deferred reply of another kind of actor, except in a pool. Remove secrets from those where you make them.
  *
  * Actors see the `AsyncLocalStorage` stores with which `startNode()` was called. A store that you set around
  * `next()` reaches the method, its generator, the listeners of its `callSignal`, and all work that it starts,
@@ -43,9 +46,7 @@ export interface IncomingCall {
  * into the actor's next messages.
  *
  * A queue loses such stores, so bind its whole job: `queue.add(AsyncResource.bind(() => next()))`. Without
- * that, the method still gets its caller's context, or the call fails if that cannot be known. Declare
- * middleware `async` if it waits before `next()`: otherwise Beamish may be unable to check the context of the
- * first call.
+ * that, the method still gets its caller's context, or the call fails if that cannot be known.
  *
  * ```ts
  * import { actor, ReplyError, startNode, withContext } from 'beamish';
@@ -86,13 +87,33 @@ export function runAround(
   if (system.aroundCall === undefined || !isOfProgram(process)) return run();
   const key = behaviour?.key;
   const actor = key ? label.slice(0, -key.length - 1) : label;
-  return around(system.aroundCall, system.logger, { actor, key, method, args }, run, onHookError);
+  const { current } = process;
+  const isShared = current !== undefined && !current.isClusterWide && current.options?.relays !== true;
+  const isAsGiven = behaviour?.copiesAnswers === true || (isShared && key === undefined);
+  const copied = (): unknown => settle(run, copyForMiddleware, throwCopy);
+  return around(system.aroundCall, { actor, key, method, args }, isAsGiven ? run : copied, onHookError);
+}
+
+/**
+ * Middleware may change a result, which may be a part of the actor's state.
+ * @param onShared - is called if a part cannot be copied, such as an instance of a class
+ */
+export function copyForMiddleware(result: unknown, onShared: () => void = () => {}): unknown {
+  try {
+    return copyToSend(result, onShared);
+  } catch {
+    // The answer fails in the same way, and tells the caller why.
+    return result;
+  }
+}
+
+function throwCopy(error: unknown): never {
+  throw error instanceof ReplyError ? withCopiedData(error) : error;
 }
 
 /** Errors of the method stay as they are. Errors of the hook become a `ReplyError`, so the actor goes on. */
 export function around(
   hook: AroundCall,
-  logger: Logger,
   call: Omit<IncomingCall, 'context'>,
   run: () => unknown,
   onHookError?: (error: ReplyError) => void,
@@ -140,24 +161,21 @@ export function around(
       hookError(`${call.method} was not run: the function aroundCall must return next(), or throw`),
     );
   };
-  const isAsync = hook.constructor.name === 'AsyncFunction';
   const incoming = { ...call, context: activeContext() ?? NO_CONTEXT };
-  const onDoubt = (): void =>
-    void logger.report(
-      'AROUND_CALL_NOT_ASYNC',
-      `${call.method} of ${call.actor} may have the context of other code: aroundCall has called next() later, and is no async function. Declare it async`,
-      { key: call.key ? `${call.actor}/${call.key}` : undefined },
-    );
   const middleware = (kept: () => unknown): unknown => hook(incoming, kept);
   return settle(
-    () => keepingContext(next, middleware, { isAsync, onDoubt }),
+    () => keepingContext(next, middleware),
     (value) => afterMethod(() => answered(value)),
     (error) => afterMethod(() => refused(error)),
   );
 }
 
 /** Like `then`, but a function that is not async gets its answer at once. */
-function settle(run: () => unknown, done: (value: unknown) => unknown, failed: (error: unknown) => unknown) {
+export function settle(
+  run: () => unknown,
+  done: (value: unknown) => unknown,
+  failed: (error: unknown) => unknown,
+) {
   let result: unknown;
   try {
     result = run();

@@ -44,6 +44,7 @@ import {
   Cast,
   GEN_CALL,
   GEN_CAST,
+  methodOf,
   PendingCall,
   PendingCalls,
   requestTerm,
@@ -389,7 +390,7 @@ export class Calls {
 
   #awaitRun(call: PendingCall, handle: Tuple): void {
     const { pending } = this;
-    const { caller, origin, options, method } = call;
+    const { caller, origin, options, method, args, request, context } = call;
     // A handler that waits without a limit would block its mailbox for as long as the run takes.
     const isInHandler =
       this.#system.router?.isOfHandler(origin) ?? (caller instanceof Process && caller.state === BUSY);
@@ -400,7 +401,9 @@ export class Calls {
     call.once = undefined;
     try {
       const stop = awaitRun(this.#system, handle, {
-        method,
+        method: method ?? methodOf(request),
+        args: request instanceof Tuple ? request.elements.slice(1) : args,
+        context,
         resolve: (result) => pending.resolve(call, result),
         reject: (error) => pending.reject(call, error),
       });

@@ -53,6 +53,7 @@
  */
 
 export { IO_REPLY, IO_REQUEST } from './answers.ts';
+export { copyForMiddleware, runAround, settle } from './around-call.ts';
 export { asService } from './as-service.ts';
 export { checkMethod, isMissingMethod } from './call-errors.ts';
 export {
@@ -191,7 +192,9 @@ export {
 export { isOfCall } from './refs.ts';
 export {
   AWAIT_RUN,
+  awaitArgs,
   awaitRun,
+  FILTERED,
   FORGOTTEN,
   OWN_METHOD,
   PASSES_RUNS,

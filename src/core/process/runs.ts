@@ -6,8 +6,12 @@
  * Its only item is the result of the run. After a move or a crash, the link does not repeat the call: it
  * calls `AWAIT_RUN` with the ticket. The stream ends with a `ReplyError`, or with the reason `{stuck, Text}`
  * or `{forgotten, Text}`.
+ *
+ * If a ticket begins with `FILTERED`, the result must pass the host's middleware. `AWAIT_RUN` then also gets
+ * the method and the arguments of the first call, and its context.
  */
 import { ExitError } from '../errors.ts';
+import { type CallContext, inContext } from '../platform/call-context.ts';
 import { atom } from '../term/atom.ts';
 import { Tuple } from '../term/tuple.ts';
 import { addressOf } from './destination.ts';
@@ -20,6 +24,8 @@ import type { ProcessSystem } from './system.ts';
 export const OWN_METHOD = '$beamish:';
 export const AWAIT_RUN = `${OWN_METHOD}await`;
 export const RUN_POSITION = 'run:';
+/** No id of a call begins with it, and a browser's ticket may contain it. */
+export const FILTERED = '@';
 export const STUCK = atom('stuck');
 export const FORGOTTEN = atom('forgotten');
 
@@ -33,9 +39,17 @@ export function ticketIn(answer: unknown): string | undefined {
   return isRun ? position.slice(RUN_POSITION.length) : undefined;
 }
 
-export interface RunWaiter {
-  /** The method that has started the run, for errors. */
+/** The call that has started a run. */
+export interface RunCall {
   readonly method: string | undefined;
+  readonly args: readonly unknown[];
+}
+
+export const awaitArgs = (ticket: string, { method, args }: RunCall): unknown[] =>
+  ticket.startsWith(FILTERED) ? [ticket, method, ...args] : [ticket];
+
+export interface RunWaiter extends RunCall {
+  readonly context: CallContext | undefined;
   resolve(result: unknown): void;
   reject(error: unknown): void;
 }
@@ -43,9 +57,10 @@ export interface RunWaiter {
 /** Returns the function that ends the wait, and not the run. @throws ExitError while the node stops */
 export function awaitRun(system: ProcessSystem, handle: Tuple, waiter: RunWaiter): () => void {
   const target = handle.elements[2] as string;
-  const args = [ticketIn(handle)];
+  const args = awaitArgs(ticketIn(handle)!, waiter);
   const caller: Caller = { pid: system.outside.pid, pendingCalls: undefined };
-  const ask = (): Promise<unknown> => system.ask(caller, addressOf(target), AWAIT_RUN, args, PASSES_RUNS);
+  const ask = (): Promise<unknown> =>
+    inContext(waiter.context, () => system.ask(caller, addressOf(target), AWAIT_RUN, args, PASSES_RUNS));
   const what = waiter.method === undefined ? 'request' : `call of ${waiter.method}`;
   const failed = (error: unknown): void => {
     waiter.reject(error instanceof ExitError ? explained(error) : error);

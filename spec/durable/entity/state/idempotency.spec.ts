@@ -168,3 +168,43 @@ it('no call with retry fails if its process is killed, as a slow one is when its
   node.exit(pid, 'kill');
   expect(await cluster.run(calls)).toEqual([1, 2]);
 });
+
+class Money {
+  readonly cents = 5;
+  readonly format = () => '0.05';
+}
+
+it.each([
+  ['an instance of a class', new Money(), { cents: 5 }],
+  ['a record with one', { sku: 'tea', prices: [new Money()] }, { sku: 'tea', prices: [{ cents: 5 }] }],
+])('a repeat gets a ReplyError whose data is %s, with the plain fields', async (_, data, kept) => {
+  let runs = 0;
+  const Shop = entity('shop', { state: {} }, () => ({
+    buy: () => (++runs > 1 ? 'bought' : Promise.reject(new ReplyError('poor', { code: 'Poor', data }))),
+  }));
+  await using cluster = new SimCluster({ encodeLocal: false });
+  const { node } = await accountOn(cluster, { entities: [Shop] });
+  const buy = () =>
+    cluster.run(
+      node
+        .client(Shop('1'), { idempotencyKey: 'a' })
+        .buy()
+        .catch((error) => error),
+    );
+  expect((await buy()).data).toStrictEqual(data);
+  const { message, code, data: repeated } = await buy();
+  expect([message, code, repeated]).toStrictEqual(['poor', 'Poor', kept]);
+});
+
+it('a repeat is refused after a deferred reply that cannot be stored', async () => {
+  let runs = 0;
+  const Shop = entity('shop', { state: {} }, (self) => ({
+    buy: () => void (++runs && self.deferReply().reply(new Money())),
+  }));
+  await using cluster = new SimCluster({ encodeLocal: false });
+  const { node } = await accountOn(cluster, { entities: [Shop] });
+  const buy = () => cluster.run(node.client(Shop('1'), { idempotencyKey: 'a' }).buy());
+  expect(await buy()).toBeInstanceOf(Money);
+  await expect(buy()).rejects.toMatchObject({ mayHaveRun: true });
+  expect(runs).toBe(1);
+});

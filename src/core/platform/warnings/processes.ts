@@ -16,12 +16,6 @@ export const PROCESS_WARNINGS = {
    */
   ACTOR_OVERLOADED: ['warn', 'process', 'minute'],
   /**
-   * Your function `aroundCall` has called `next()` after it had returned, and is not an `async` function. The
-   * method may then run with the call context of other code, such as another user. Declare `aroundCall` as
-   * `async`.
-   */
-  AROUND_CALL_NOT_ASYNC: ['warn', 'process', 'always'],
-  /**
    * A function outside of the actor's definition has read `self.callSignal` after an `await`, when Beamish no
    * longer knew its call. The function got `self.signal` instead, which does not abort when the caller gives
    * up. Read `self.callSignal` in the method, and pass the signal to the function.

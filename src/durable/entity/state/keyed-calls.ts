@@ -24,7 +24,7 @@ import { kindOf } from '../../../core/term/copy.ts';
 import { earlierCallBytes } from '../../storage/earlier/call-hash.ts';
 import type { Receipt } from '../../storage/formats/appended.ts';
 import { StateCodec } from '../../storage/formats/state-codec.ts';
-import { storable } from '../../storage/formats/storable.ts';
+import { isObject, storable } from '../../storage/formats/storable.ts';
 import type { Holder, Parent, StoredCaller } from '../../storage/formats/stored-sends.ts';
 import type { Life } from '../key/life.ts';
 
@@ -74,6 +74,34 @@ export interface NewReceipt extends Receipt {
 
 /** How a method has ended. */
 export type Outcome = { readonly value: unknown } | { readonly error: unknown };
+
+/** Whether the outcome is a value or a `ReplyError`, and not a failure. */
+export const isAnswering = (outcome: Outcome): boolean =>
+  'value' in outcome || outcome.error instanceof ReplyError;
+
+export function resultOf(outcome: Outcome): unknown {
+  if ('error' in outcome) throw outcome.error;
+  return outcome.value;
+}
+
+/**
+ * Returns what a receipt keeps of the `data` of a `ReplyError`. An instance of a class keeps its plain
+ * fields, as in the result of a step: no getters, and no private fields, which may have credentials.
+ */
+function plainPartOf(value: unknown, seen = new Set<unknown>(), isInInstance = false): unknown {
+  try {
+    return storable(value, 'data');
+  } catch {
+    if (isInInstance || !isObject(value) || seen.has(value)) return undefined;
+  }
+  seen.add(value);
+  if (Array.isArray(value)) return Array.from(value, (one) => plainPartOf(one, seen));
+  const isInstance = kindOf(value) !== 'record';
+  const fields = Object.entries(Object.getOwnPropertyDescriptors(value))
+    .filter(([name, { enumerable }]) => enumerable && !(isInstance && name.startsWith('_')))
+    .map(([name, field]) => [name, plainPartOf(field.value, seen, isInstance)]);
+  return Object.fromEntries(fields.filter(([, one]) => one !== undefined));
+}
 
 /** Any stream that does not resume counts. Its code runs after the method's commit point, and may commit. */
 const isGenerator = (outcome: Outcome | undefined): boolean =>
@@ -174,7 +202,11 @@ export class Keyed {
     }
     if ('value' in outcome) return { ...known, outcome: 'answer', value: storable(outcome.value, 'answer') };
     const error = partsOfReply(outcome.error as ReplyError);
-    return { ...known, outcome: 'error', value: storable(error, 'error') };
+    return {
+      ...known,
+      outcome: 'error',
+      value: storable({ ...error, data: plainPartOf(error.data) }, 'error'),
+    };
   }
 }
 

@@ -28,6 +28,7 @@ import type { Method } from '../../../core/actor/behaviour.ts';
 import { EncodeError, ExitError, ReplyError } from '../../../core/errors.ts';
 import { isPromise } from '../../../core/platform/listeners.ts';
 import {
+  copyForMiddleware,
   type Deferred,
   describeThrown,
   isAbort,
@@ -37,6 +38,7 @@ import {
   QUEUES_BEHIND_ANCESTOR,
   RESUMES,
   replyFrom,
+  settle,
   undoneReason,
   unsendableReason,
 } from '../../../core/process/index.ts';
@@ -46,11 +48,20 @@ import type { Parent, StoredCaller } from '../../storage/formats/stored-sends.ts
 import { warn } from '../key/warnings.ts';
 import type { Output } from '../state/gate.ts';
 import type { Handler } from '../state/handlers.ts';
-import { type Keyed, type Outcome, RESULT_MS, type Unanswered } from '../state/keyed-calls.ts';
+import {
+  isAnswering,
+  type Keyed,
+  type Outcome,
+  RESULT_MS,
+  resultOf,
+  type Unanswered,
+} from '../state/keyed-calls.ts';
 import { capture, isEqual, type Shadow } from '../state/shadow.ts';
+import type { AnswerFilter } from '../tasks/callers/result-streams.ts';
 import { type MethodCall, StartedRun } from '../tasks/callers/started-run.ts';
 import { STARTED } from '../tasks/children/children.ts';
 import { copyAnswer } from './answer-check.ts';
+import { LateAnswer } from './late-answer.ts';
 import type { OwnParts } from './own-methods.ts';
 
 export interface CallParts extends OwnParts {
@@ -74,16 +85,6 @@ function reasonForCaller(error: unknown): unknown {
   // A child was refused because it would queue behind a run that waits for it, which is a deadlock.
   if (error instanceof ExitError && error.reason === QUEUES_BEHIND_ANCESTOR) return QUEUES_BEHIND_ANCESTOR;
   return undoneReason(error);
-}
-
-/** Middleware may change a result, which may be a part of the state, or go into a receipt. */
-function copyForMiddleware(result: unknown): unknown {
-  try {
-    return copyOf(result);
-  } catch {
-    // The answer fails in the same way, and tells the caller why.
-    return result;
-  }
 }
 
 export class Call implements MethodCall {
@@ -114,6 +115,12 @@ export class Call implements MethodCall {
   #hasCommitted = false;
   /** Why the answer was refused. */
   #unsendable: EncodeError | undefined;
+  /** Runs the middleware again. Undefined if the node has none. */
+  #filter: AnswerFilter | undefined;
+  /** Set if the middleware has got a stand-in. */
+  #late: LateAnswer | undefined;
+  /** The state when the middleware got an object that cannot be copied, and may lead into that state. */
+  #exposed: Shadow | undefined;
 
   /** @param keyed - undefined if the call has no idempotency key, or its method is not going to run */
   constructor(owner: CallOwner, caller?: Asker, isRepeatable = false, keyed?: Keyed) {
@@ -139,12 +146,12 @@ export class Call implements MethodCall {
   observed(method: Method): Method {
     const call = this;
     const keyed = this.#keyed;
-    const { handlers, life } = this.#owner.parts;
+    const { handlers } = this.#owner.parts;
     const returned = (value: unknown): unknown => {
       if (keyed !== undefined) keyed.outcome = { value };
       // `onAwait` is for a method that awaits its `task.run()`. Middleware may rightly await the result.
       if (value instanceof StartedRun) value.onAwait = undefined;
-      return life.system.aroundCall === undefined ? value : copyForMiddleware(value);
+      return this.shown(value);
     };
     const thrown = (error: unknown): never => {
       // Middleware may have answered without waiting for the method.
@@ -156,11 +163,14 @@ export class Call implements MethodCall {
       // The error's `data` may be a part of the state, so it is copied after the undo. Middleware may change
       // the error, so the receipt gets one of its own.
       if (keyed !== undefined) keyed.outcome = { error: withCopiedData(replyFrom(partsOfReply(error))) };
+      // This only notes the state, if `data` has a part that cannot be copied.
+      this.#copyForMiddleware(error.data);
       throw withCopiedData(error);
     };
     return function (this: unknown, ...args) {
       const apply = (): unknown => Reflect.apply(method, this, args);
       const isRunning = handlers.running === call;
+      call.#late = call.#exposed = undefined;
       try {
         // Middleware may call the method from a queue, which loses the handler's async context.
         const result = isRunning ? handlers.inside(apply) : apply();
@@ -169,6 +179,55 @@ export class Call implements MethodCall {
         return thrown(error);
       }
     };
+  }
+
+  /** Returns what the middleware gets for the result of the method or of a repetition. */
+  shown(result: unknown): unknown {
+    const isLate = result instanceof StartedRun || this.#deferredReply !== undefined;
+    if (!isLate) return isStream(result) ? result : this.#copyForMiddleware(result);
+    // The outcome of a child goes through the outbox, and so passes no middleware.
+    if (this.#filter === undefined || this.#sender === 'parent') return result;
+    this.#late = new LateAnswer(result);
+    return this.#late.standIn;
+  }
+
+  #copyForMiddleware(value: unknown): unknown {
+    if (this.#filter === undefined) return value;
+    const { transaction, handlers } = this.#owner.parts;
+    return copyForMiddleware(value, () => {
+      if (handlers.running === this)
+        this.#exposed = capture(transaction.value, transaction.shadow, 'self.state');
+    });
+  }
+
+  /** Runs the middleware, and returns the result of the handler. */
+  withMiddleware(work: () => unknown, filter: AnswerFilter): unknown {
+    this.#filter = filter;
+    const returned = (value: unknown): unknown => {
+      this.#checkExposedState();
+      return this.#late === undefined ? value : this.#late.returned(value);
+    };
+    return settle(work, returned, (error) => {
+      this.#checkExposedState();
+      if (this.#late === undefined) throw error;
+      return this.#late.thrown(error);
+    });
+  }
+
+  #checkExposedState(): void {
+    if (this.#exposed !== undefined && this.#differsFrom(this.#exposed))
+      throw new TypeError(
+        `aroundCall has changed self.state through an instance of a class in the answer of ${this.method}(). Answer with plain data, which is copied`,
+      );
+  }
+
+  #differsFrom(earlier: Shadow): boolean {
+    return !isEqual(earlier, capture(this.#owner.parts.transaction.value, earlier, 'self.state'));
+  }
+
+  /** Undefined if an answer that comes after the method need not pass the middleware. */
+  get #lateFilter(): AnswerFilter | undefined {
+    return this.#late?.isPassedOn ? undefined : this.#filter;
   }
 
   cause(): string | undefined {
@@ -189,10 +248,7 @@ export class Call implements MethodCall {
   }
 
   #checkSealedState(): void {
-    const sealed = this.#sealed;
-    if (sealed === undefined) return;
-    const { value } = this.#owner.parts.transaction;
-    if (!isEqual(sealed, capture(value, sealed, 'self.state'))) this.checkChange('change self.state');
+    if (this.#sealed !== undefined && this.#differsFrom(this.#sealed)) this.checkChange('change self.state');
   }
 
   /** Whether anybody gets the answer. */
@@ -322,7 +378,7 @@ export class Call implements MethodCall {
     // A parent gets the outcome later, through the outbox. A client reads it from a stream. Without a
     // `callId`, nobody waits for it.
     if (this.#sender === 'parent') return STARTED;
-    return callId && callers.streams.follow(callId);
+    return callId && callers.streams.follow(callId, this.#lateFilter);
   }
 
   /** Called after the undo. A `ReplyError` is a deliberate answer, and any other error is a failure. */
@@ -379,15 +435,17 @@ export class Call implements MethodCall {
 
   /**
    * Stores the receipt for an outcome as a commit point of its own, if the table at the top asks for one. If
-   * the outcome cannot be encoded, that is only logged, and a repetition finds `begun` or no receipt.
+   * a deferred reply cannot be stored, that is logged, and a repetition finds `begun`.
    */
   #record(outcome: Outcome, hasChanged: boolean): void {
+    let receipt: Receipt | undefined;
     try {
-      const receipt = this.#keyed?.receipt(hasChanged, outcome);
-      if (receipt !== undefined) this.#owner.parts.addReceipt(receipt);
+      receipt = this.#keyed?.receipt(hasChanged, outcome);
     } catch (error) {
       this.#report(error);
+      receipt = this.#keyed?.receipt(true);
     }
+    if (receipt !== undefined) this.#owner.parts.addReceipt(receipt);
   }
 
   /** From the first call on, only the returned object answers the caller, and not the handler's result. */
@@ -428,6 +486,13 @@ export class Call implements MethodCall {
     return { send, drop };
   }
 
+  #sendLate(outcome: Outcome, { reply, fail }: Deferred): void {
+    const filter = this.#caller?.settled ? undefined : this.#lateFilter;
+    if (filter !== undefined && isAnswering(outcome)) filter(() => resultOf(outcome)).then(reply, fail);
+    else if ('value' in outcome) reply(outcome.value);
+    else fail(outcome.error);
+  }
+
   /**
    * For `self.deferReply()`. The answer is an output of whichever handler gives it. If that handler is
    * undone, the call goes on waiting.
@@ -449,7 +514,7 @@ export class Call implements MethodCall {
     const keyed = this.#keyed;
     const { parts, unanswered } = this.#owner;
     if (keyed !== undefined) unanswered.begin(keyed);
-    const answer = (outcome: Outcome, send: () => void): void => {
+    const answer = (outcome: Outcome): void => {
       const output: Output = {
         // Runs as the answer enters the gate's queue, which is after the commit point of a handler that has
         // given it. The answer then waits for its receipt too.
@@ -466,7 +531,7 @@ export class Call implements MethodCall {
         },
         send: () => {
           this.#noteProgress();
-          send();
+          this.#sendLate(outcome, deferred);
         },
         drop: this.#dropFor(deferred),
       };
@@ -476,7 +541,7 @@ export class Call implements MethodCall {
       if (handlers.running === this && transaction.hasChanges()) handlers.inside(() => access.output(output));
       else access.output(output);
     };
-    const fail = (error: unknown): void => answer({ error }, () => deferred.fail(error));
+    const fail = (error: unknown): void => answer({ error });
     // A handler that gives a refused value is undone. In other code, an error could end the program.
     const orFail = (give: () => void): void => {
       try {
@@ -488,11 +553,7 @@ export class Call implements MethodCall {
     };
     this.#deferredReply ??= {
       from: deferred.from,
-      reply: (given) =>
-        orFail(() => {
-          const value = copyAnswer(parts.life, this.#caller, given);
-          answer({ value }, () => deferred.reply(value));
-        }),
+      reply: (given) => orFail(() => answer({ value: copyAnswer(parts.life, this.#caller, given) })),
       fail: (given) =>
         orFail(() => fail(given instanceof ReplyError ? withCopiedData(given) : copyOf(given))),
     };

@@ -5,7 +5,8 @@
  */
 
 import type { Method } from '../../../core/actor/behaviour.ts';
-import { AWAIT_RUN, methodOf, PendingCall } from '../../../core/process/index.ts';
+import { activeContext } from '../../../core/platform/call-context.ts';
+import { AWAIT_RUN, FILTERED, methodOf, PendingCall } from '../../../core/process/index.ts';
 import type { Question } from '../../storage/formats/stored-sends.ts';
 import { GRANTED, LIMITER_MESSAGES } from '../limiters/index.ts';
 import type { Outbox, SystemMessages } from '../outbox/index.ts';
@@ -15,6 +16,7 @@ import { CHILD_MESSAGES, CHILD_METHODS, isOpenCall } from '../tasks/children/chi
 import type { Tasks } from '../tasks/index.ts';
 import type { TaskParts } from '../tasks/owner.ts';
 import { type DueQuestions, MAY_REPEAT } from './held-receipts.ts';
+import { filterFor } from './late-answer.ts';
 
 /** The key on which these handlers work. */
 export interface OwnParts extends TaskParts {
@@ -42,6 +44,22 @@ function mayRepeat(
   return questions.filter(isOpen).map(({ id }) => id);
 }
 
+/** `core/process/runs.ts` describes the arguments. */
+function followRun(
+  { callers, life }: OwnParts,
+  ticket: string,
+  method?: string,
+  ...args: unknown[]
+): unknown {
+  if (!String(ticket).startsWith(FILTERED)) return callers.streams.follow(String(ticket));
+  if (method === undefined)
+    throw new TypeError(
+      "the run's result must pass aroundCall, which needs the first call. Upgrade the caller",
+    );
+  const filter = filterFor(life.process, String(method), args, activeContext());
+  return callers.streams.follow(ticket.slice(FILTERED.length), filter);
+}
+
 /** The outbox's rules for these messages, by the name of the method. */
 export const SYSTEM_MESSAGES: SystemMessages = new Map(
   Object.entries({ ...CHILD_MESSAGES, ...LIMITER_MESSAGES }),
@@ -60,7 +78,7 @@ export const SYSTEM_MESSAGES: SystemMessages = new Map(
  * do not compare. Other releases send these names and arguments too.
  */
 const OWN_METHODS: Readonly<Record<string, (parts: OwnParts, ...args: never[]) => unknown>> = {
-  [AWAIT_RUN]: ({ callers }, callId: string) => callers.streams.follow(String(callId)),
+  [AWAIT_RUN]: followRun,
   [GRANTED]: onGranted,
   [MAY_REPEAT]: mayRepeat,
   ...CHILD_METHODS,

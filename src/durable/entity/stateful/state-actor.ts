@@ -10,8 +10,9 @@
 import type { ActorSelf } from '../../../core/actor/actor-self.ts';
 import { ActorBehaviour, type Method, type Setup } from '../../../core/actor/behaviour.ts';
 import { ExitError, ReplyError } from '../../../core/errors.ts';
-import type { CallContext } from '../../../core/platform/call-context.ts';
+import { type CallContext, inContext } from '../../../core/platform/call-context.ts';
 import {
+  AWAIT_RUN,
   asStorageWait,
   type Deferred,
   describeThrown,
@@ -44,6 +45,7 @@ import { StartedRun } from '../tasks/callers/started-run.ts';
 import { Call, type CallOwner, type CallParts } from './call.ts';
 import { GatedSelf } from './gated-self.ts';
 import type { HeldReceipts } from './held-receipts.ts';
+import { filterFor } from './late-answer.ts';
 import { isOwnMethod, ownMethodOf } from './own-methods.ts';
 import type { SelfParts } from './state-self.ts';
 
@@ -127,7 +129,8 @@ export class StateActor extends ActorBehaviour implements CallOwner {
       const call = new Call(this, caller);
       // The methods of a limiter have such names too, and change its state.
       call.isBuiltIn = isOwnMethod(name);
-      return this.parts.handlers.run(() => method(...copyArgs(args)), call);
+      const work = (): unknown => method(...copyArgs(args));
+      return this.parts.handlers.run(name === AWAIT_RUN ? () => inContext(context, work) : work, call);
     }
     // A call to the key has copied its arguments. One that may be repeated must keep them unchanged.
     const isCopied =
@@ -138,10 +141,10 @@ export class StateActor extends ActorBehaviour implements CallOwner {
     // `super.invoke` runs `inner` inside of the middleware.
     const run = (call: Call, inner: Method): unknown => {
       call.method = name;
-      return this.parts.handlers.run(
-        () => super.invoke(inner, name, isCopied ? args : copyArgs(args), context),
-        call,
-      );
+      const work = (): unknown => super.invoke(inner, name, isCopied ? args : copyArgs(args), context);
+      if (this.parts.life.system.aroundCall === undefined) return this.parts.handlers.run(work, call);
+      const filter = filterFor(this.#process, name, args, context);
+      return this.parts.handlers.run(() => call.withMiddleware(work, filter), call);
     };
     if (!(caller instanceof PendingCall) || caller.once === undefined) {
       const call = new Call(this, caller);
@@ -243,7 +246,8 @@ export class StateActor extends ActorBehaviour implements CallOwner {
         // A deploy may have changed the arguments of a task's `call()`.
         const isSame =
           hash === UNHASHED || receipt.call === hash || receipt.call === earlierHashOfCall(name, args);
-        return [new Call(this, caller, isRepeatable), () => this.#repeat(caller, receipt, isSame)];
+        const call = new Call(this, caller, isRepeatable);
+        return [call, () => call.shown(this.#repeat(caller, receipt, isSame))];
       }
       // A merge would lose the held receipts of one side, so the age of the message must decide.
       if (once.durable?.held && life.definition.options.merge)

@@ -80,7 +80,7 @@ defmodule Beamish.Entity do
     ask = &GenServer.call({:via, __MODULE__, {entity, key, &1}}, request, &1[:timeout])
 
     case ask.(if has_timeout?, do: options, else: [run: :pass] ++ options) do
-      run when Run.is_run(run) -> ask.(run: run, timeout: :infinity, errors: options[:errors])
+      run when Run.is_run(run) -> ask.([run: run, timeout: :infinity] ++ Keyword.take(options, [:errors, :context]))
       reply -> reply
     end
   end

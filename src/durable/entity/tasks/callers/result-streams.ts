@@ -6,6 +6,7 @@
  */
 import { ExitError } from '../../../../core/errors.ts';
 import {
+  FILTERED,
   FORGOTTEN,
   Follower,
   RESUMES,
@@ -18,9 +19,11 @@ import {
 import { copyOf } from '../../../../core/term/copy.ts';
 import { tuple } from '../../../../core/term/tuple.ts';
 import type { KeyParts } from '../../state/index.ts';
+import { isAnswering, type Outcome, resultOf } from '../../state/keyed-calls.ts';
 import { outcomeIn, type RunOutcome } from '../run/outcome.ts';
 
-type Ending = { readonly value: unknown } | { readonly error: unknown };
+/** Takes an answer through the middleware. @param answer - returns the result, or throws the `ReplyError` */
+export type AnswerFilter = (answer: () => unknown) => Promise<unknown>;
 
 class ResultStream extends Follower<unknown> implements Resumable {
   readonly [RESUMES]: string;
@@ -28,17 +31,31 @@ class ResultStream extends Follower<unknown> implements Resumable {
   readonly outlivesRemoval = true;
   readonly position: string;
   readonly #closed: () => void;
-  #ending: Ending | undefined;
+  readonly #filter: AnswerFilter | undefined;
+  #isGiven = false;
+  #ending: Outcome | undefined;
 
-  constructor(address: string, callId: string, closed: () => void) {
+  constructor(address: string, callId: string, filter: AnswerFilter | undefined, closed: () => void) {
     super();
     this[RESUMES] = address;
-    this.position = RUN_POSITION + callId;
+    this.position = RUN_POSITION + (filter === undefined ? callId : FILTERED + callId);
+    this.#filter = filter;
     this.#closed = closed;
   }
 
-  give(ending: Ending): void {
-    this.#ending ??= ending;
+  give(ending: Outcome): void {
+    if (this.#isGiven) return;
+    this.#isGiven = true;
+    if (this.#filter === undefined || !isAnswering(ending)) this.#end(ending);
+    else
+      this.#filter(() => resultOf(ending)).then(
+        (value) => this.#end({ value }),
+        (error) => this.#end({ error }),
+      );
+  }
+
+  #end(ending: Outcome): void {
+    this.#ending = ending;
     this.wake();
   }
 
@@ -46,8 +63,7 @@ class ResultStream extends Follower<unknown> implements Resumable {
     const ending = this.#ending;
     if (ending === undefined) return undefined;
     this.close();
-    if ('error' in ending) throw ending.error;
-    return { value: ending.value };
+    return { value: resultOf(ending) };
   }
 
   protected closed(): void {
@@ -55,7 +71,7 @@ class ResultStream extends Follower<unknown> implements Resumable {
   }
 }
 
-const endingOf = ({ outcome, value }: RunOutcome): Ending =>
+const endingOf = ({ outcome, value }: RunOutcome): Outcome =>
   outcome === 'value' ? { value: copyOf(value) } : { error: replyFrom(copyOf(value as ReplyParts)) };
 
 /** `callers.ts` implements this. */
@@ -84,9 +100,9 @@ export class ResultStreams {
   }
 
   /** The handler of `AWAIT_RUN`. It does not await the receipt, so the key's next message need not wait. */
-  follow(callId: string): ResultStream {
+  follow(callId: string, filter?: AnswerFilter): ResultStream {
     const streams = this.#streams.get(callId) ?? new Set();
-    const stream: ResultStream = new ResultStream(this.#parts.fullKey, callId, () => {
+    const stream: ResultStream = new ResultStream(this.#parts.fullKey, callId, filter, () => {
       if (streams.delete(stream) && streams.size === 0) this.#streams.delete(callId);
     });
     this.#streams.set(callId, streams.add(stream));
@@ -121,12 +137,12 @@ export class ResultStreams {
     if (why !== undefined) this.#give(callId, () => this.#failure(STUCK, why));
   }
 
-  #failure(kind: unknown, why: string): Ending {
+  #failure(kind: unknown, why: string): Outcome {
     return { error: new ExitError(tuple(kind, why), this.#parts.fullKey, why) };
   }
 
   /** Ends the streams of a call when the last commit point is durable. Each gets its own `ending()`. */
-  #give(callId: string, ending: () => Ending): void {
+  #give(callId: string, ending: () => Outcome): void {
     const streams = [...(this.#streams.get(callId) ?? [])];
     const send = (): void => {
       for (const stream of streams) stream.give(ending());

@@ -9,13 +9,13 @@ defmodule Beamish.Entity.Run do
            when tuple_size(reply) == 5 and elem(reply, 0) == :"$stream" and binary_part(elem(reply, 3), 0, 4) == "run:"
 
   @doc "Replies to `from`, or exits. `check` is called about once a second, and exits if the caller has left."
-  def await(handle, {entity, key} = address, from, errors, check) do
+  def await(handle, {entity, key} = address, {request, context}, from, errors, check) do
     "run:" <> ticket = elem(handle, 3)
 
     ask = fn timeout ->
       check.()
-      via = {:via, Beamish.Entity, {entity, key, timeout: timeout, run: :pass}}
-      GenServer.call(via, {:"$beamish:await", ticket}, timeout)
+      via = {:via, Beamish.Entity, {entity, key, timeout: timeout, context: context, run: :pass}}
+      GenServer.call(via, awaiting(ticket, request), timeout)
     end
 
     moved? = fn node ->
@@ -36,4 +36,12 @@ defmodule Beamish.Entity.Run do
     :exit, {reason, __MODULE__} ->
       exit(reason)
   end
+
+  # The result of such a run passes the host's middleware, which needs the first call.
+  defp awaiting("@" <> _ = ticket, request) do
+    [method | args] = if is_tuple(request), do: Tuple.to_list(request), else: [request]
+    List.to_tuple([:"$beamish:await", ticket, to_string(method) | args])
+  end
+
+  defp awaiting(ticket, _request), do: {:"$beamish:await", ticket}
 end
