@@ -241,23 +241,20 @@ it.each(['ada', 'ben'])('a stream with a key does not commit again as %s', async
   const streams = [
     await live.shop('a', { retry: true }).order(),
     await live.shop('a', { idempotencyKey: 'order' }).order(),
-    await live.shop('a', { idempotencyKey: 'join' }).join(),
+    await live.shop('a', { idempotencyKey: 'watch' }).watch(),
   ];
   await Promise.all(streams.map(next));
   login(user);
   for (const stream of streams) expect(await outcome(stream.next())).toEqual(['ConnectionError', true]);
-  expect(await own.orders()).toEqual(['ada', 'ada', 'ada']);
+  expect(await own.orders()).toEqual(['ada', 'ada']);
 });
 
 it.each([{ retry: true }, { idempotencyKey: 'k' }])(
-  'a view whose method changes the state resumes after a lost connection: %o',
+  'a view whose method changes the state is refused, because each lost connection would repeat that: %o',
   async (options) => {
-    const { live, cut } = await shop();
-    const view = await live.shop('a', options).join();
-    expect(await next(view)).toBe('ada');
-    await cut();
-    await live.shop('a').me();
-    expect(await next(view)).toBe('ada,ada');
+    const { live, own } = await shop();
+    expect(await outcome(live.shop('a', options).join())).toEqual(['ExitError', true]);
+    expect(await own.orders()).toEqual([]);
   },
 );
 
@@ -280,7 +277,6 @@ slowExcept(it, 0).each([{ retry: true }, { idempotencyKey: 'k' }])(
       await (await lossy(method)[method]()).return();
       expect(world.calls.slice(-2)).toEqual(Array(2).fill(`ada ${method}`));
     }
-    expect(await outcome(lossy('join').join())).toEqual(['ExitError', true]);
   },
 );
 
@@ -295,15 +291,15 @@ it("a node's generator runs once for its idempotencyKey, also after a restart of
 });
 
 it('a view with an idempotencyKey fails when its connection comes back as another user', async () => {
-  const { live, own, cut, world } = await shop();
-  const open = await live.shop('a', { idempotencyKey: 'open' }).join();
+  const { live, cut, world } = await shop();
+  const open = await live.shop('a', { idempotencyKey: 'open' }).watch();
   await next(open);
   world.user = 'ben';
   await cut();
-  const queued = live.shop('a', { idempotencyKey: 'queued' }).join()[Symbol.asyncIterator]();
+  const queued = live.shop('a', { idempotencyKey: 'queued' }).watch()[Symbol.asyncIterator]();
   const errors = await Promise.all([open, queued].map((items) => items.next().catch(String)));
   expect(errors).toEqual(Array(2).fill(expect.stringContaining('let authorize return a stable id')));
-  expect(await own.orders()).toEqual(['ada']);
+  expect(world.calls).toEqual(['ada watch']);
 });
 
 it.each([

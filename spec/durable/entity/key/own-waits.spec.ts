@@ -163,14 +163,13 @@ describe('a method that reads the status of its task', () => {
     expect(await lab.call('count')).toBe(80);
   });
 
-  it('is logged if it starts the task and returns a stream that resumes', async () => {
+  it('fails if it starts the task and returns a stream that resumes', async () => {
     const lab = await roomWithCaller('state', define);
     await lab.call('begin');
     await lab.call('status');
     expect(lab.log).toEqual([]);
     const other = await roomWithCaller('state', define);
-    await other.call('both');
-    expect(other.log).toEqual([expect.stringMatching(/"work".*\[RESUMING_STREAM_CHANGES_STATE\]/)]);
+    expect((await other.call('both')).message).toMatch(/both\(\) has changed.*stream that resumes/);
   });
 });
 

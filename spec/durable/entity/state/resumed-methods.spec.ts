@@ -3,15 +3,13 @@ import { describe, expect, it } from 'vitest';
 import { topic } from '../../../../src/index.ts';
 import { type Any, accountLab } from './lab.ts';
 
-async function logOf(method: (parts: Any) => unknown) {
+async function outcomeOf(method: (parts: Any) => unknown) {
   let parts: Any;
   const lab = await accountLab((self) => {
     const task = self.task('work', async () => {});
     parts = { self, task, feed: self.feed('events'), table: self.table('rows'), presence: self.presence() };
   });
-  const stream = await lab.run(() => method(parts));
-  expect(stream[Symbol.asyncIterator]).toBeTypeOf('function');
-  return lab.log;
+  return { lab, answer: await lab.run(() => method(parts)) };
 }
 
 describe.each([
@@ -21,27 +19,26 @@ describe.each([
   ['a presence', ({ presence }) => presence.enter('ada')],
 ])('a method that returns %s', (_, streamOf) => {
   it.each([
-    ['changes the state', ({ self }) => self.state.balance--, 'may then repeat the change'],
-    ['pushes an event', ({ feed }) => feed.push(1), 'may then repeat the change'],
-    ['sets a row', ({ table }) => table.set('a', 1), 'may then repeat the change'],
-    ['saves a change', ({ self }) => self.state.balance-- && self.save(), 'in run(), whose stream resumes'],
-    ['commits a change', ({ self }) => self.commit(() => self.state.balance--), 'may then repeat the change'],
-    ['sends a message', ({ self }) => self.send(self.pid, 'hello'), 'may then repeat the change'],
-    [
-      'sends and saves',
-      ({ self }) => self.send(self.pid, 'hello') && self.save(),
-      'may then repeat the change',
-    ],
-    ['starts a task', ({ task }) => task.start(), 'may then start the task again'],
-  ])('is logged once if it %s', async (_, change, text) => {
-    const log = await logOf(async (parts) => {
+    ['changes the state', ({ self }) => self.state.balance--, 100],
+    ['pushes an event', ({ feed }) => feed.push(1), 100],
+    ['sets a row', ({ table }) => table.set('a', 1), 100],
+    ['saves a change', ({ self }) => self.state.balance-- && self.save(), 99],
+    ['commits a change', ({ self }) => self.commit(() => self.state.balance--), 99],
+    ['sends a message', ({ self }) => self.send(self.pid, 'hello'), 100],
+    ['sends and saves', ({ self }) => self.send(self.pid, 'hello') && self.save(), 100],
+    ['starts a task', ({ task }) => task.start(), 100],
+    ['starts a task and saves', ({ self, task }) => task.start() && self.save(), 100],
+  ])('fails if it %s', async (_, change, balance) => {
+    const { lab, answer } = await outcomeOf(async (parts) => {
       await change(parts);
       return streamOf(parts);
     });
-    expect(log).toEqual([expect.stringContaining(text)]);
+    expect(answer).toMatch(/run\(\) has changed.*stream that resumes.*another method/);
+    expect(await lab.run((self) => self.state.balance)).toBe(balance);
   });
 
-  it('is not logged if it changes nothing', async () => {
-    expect(await logOf(streamOf)).toEqual([]);
+  it('gives its stream if it changes nothing', async () => {
+    const { lab, answer } = await outcomeOf(streamOf);
+    expect([typeof answer[Symbol.asyncIterator], lab.log]).toEqual(['function', []]);
   });
 });

@@ -45,7 +45,6 @@ import {
 import { copyOf, withCopiedData } from '../../../core/term/copy.ts';
 import type { Receipt } from '../../storage/formats/appended.ts';
 import type { Parent, StoredCaller } from '../../storage/formats/stored-sends.ts';
-import { warn } from '../key/warnings.ts';
 import type { Output } from '../state/gate.ts';
 import type { Handler } from '../state/handlers.ts';
 import {
@@ -90,7 +89,7 @@ function reasonForCaller(error: unknown): unknown {
 export class Call implements MethodCall {
   readonly kind = 'call';
   isBuiltIn = false;
-  /** The name of the method, for warnings. */
+  /** The name of the method, for errors. */
   method = '';
   /** What `run()` or `start()` has thrown because its task was busy. */
   busyError: ReplyError | undefined;
@@ -111,7 +110,7 @@ export class Call implements MethodCall {
   #run: StartedRun | undefined;
   /** The state when the method awaited `#run`. */
   #sealed: Shadow | undefined;
-  /** Whether a commit point in the middle of the handler had a change or an output. Only for a warning. */
+  /** Whether a commit point in the middle of the handler had a change or an output. */
   #hasCommitted = false;
   /** Why the answer was refused. */
   #unsendable: EncodeError | undefined;
@@ -310,7 +309,7 @@ export class Call implements MethodCall {
       transaction.commit(this.begun);
       return undefined;
     } else {
-      if (isStream(result) && RESUMES in result) this.#warnOfChanges();
+      if (isStream(result) && RESUMES in result) this.#refuseChanges();
       value = this.#copyAnswer(result);
       transaction.commit(keyed && ((hasChanged) => keyed.receipt(hasChanged, keyed.outcome)));
     }
@@ -335,16 +334,12 @@ export class Call implements MethodCall {
   }
 
   /** For a method whose stream resumes by another call of that method, which would repeat its changes. */
-  #warnOfChanges(): void {
-    const { life, transaction, tasks } = this.#owner.parts;
-    const hasWarnedOfTask = tasks?.warnOfResumingStart();
-    if (hasWarnedOfTask || !(this.#hasCommitted || transaction.hasChanges())) return;
-    warn(life, {
-      code: 'RESUMING_STREAM_CHANGES_STATE',
-      per: this.method,
-      what: `has changed or sent something in ${this.method}(), whose stream resumes. That method runs again after each move or lost connection, and may then repeat the change`,
-      cure: `Let ${this.method}() only return the stream, and make the change in another method`,
-    });
+  #refuseChanges(): void {
+    if (!this.isAwaited || this.isBuiltIn) return;
+    if (this.#hasCommitted || this.#owner.parts.transaction.hasChanges())
+      throw new TypeError(
+        `${this.method}() has changed, sent or started something, and returns a stream that resumes. It would run again after each move or lost connection, and repeat that. Let it only return the stream, and do the rest in another method`,
+      );
   }
 
   /** Senders that wait read this time, to tell a busy key from a hung one. */

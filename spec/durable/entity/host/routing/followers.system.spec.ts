@@ -12,18 +12,19 @@ const OUTSIDER = 'reader@reader.sim';
 /** The guarantee for calls, and a second for the repeated call. */
 const FAILOVER_MS = 16_000;
 
-const Room = entity('room', { state: { count: 0, follows: 0 } }, (self) => {
+const Room = entity('room', { state: { count: 0 } }, (self) => {
+  let follows = 0;
   const feed = self.feed<number>('events');
   const people = self.presence<string>();
   return {
     say: () => void feed.push(++self.state.count),
     events: () => {
-      self.state.follows += 1;
+      follows += 1;
       return feed.since();
     },
     count: () => self.latest((state) => state.count),
     people: (name: string) => people.enter(name),
-    facts: () => ({ node: self.node, follows: self.state.follows, people: people.list() }),
+    facts: () => ({ node: self.node, follows, people: people.list() }),
   };
 });
 
