@@ -358,8 +358,9 @@ export const MUTANTS: readonly Mutant[] = [
   {
     bug: 'a deferred reply does not wait at the output gate',
     file: 'durable/entity/stateful/call.ts',
-    find: 'answer({ value }, () => deferred.reply(value));',
-    replace: 'answer({ value }, () => {});\n        deferred.reply(value);',
+    find: 'const answer = (outcome: Outcome): void => {',
+    replace:
+      "const answer = (outcome: Outcome): void => { if ('value' in outcome) deferred.reply(outcome.value);",
     caughtBy: 'onlyDurableStatesShow',
   },
   {
