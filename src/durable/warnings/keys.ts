@@ -34,12 +34,6 @@ export const KEY_WARNINGS = {
    */
   ENTITY_STREAM_FAILED: ['error', 'process', 'always'],
   /**
-   * A method has changed or sent something, or has started a task, and has returned a stream that resumes,
-   * such as `self.latest()`. That method runs again after each move or lost connection, and may then repeat
-   * the change. Let it only return the stream, and make the change in another method.
-   */
-  RESUMING_STREAM_CHANGES_STATE: ['warn', 'process', 'hour'],
-  /**
    * The function of `self.latest()` has thrown, has changed the state, or has returned a promise or a value
    * that cannot be sent. Its reader gets a `ReplyError`. Let the function select plain data synchronously,
    * and copy whatever it sorts or changes.

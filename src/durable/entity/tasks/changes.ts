@@ -5,7 +5,6 @@
  * Each `apply` runs during the commit, so it must not throw. Check first, and then add the change.
  */
 import { hasEnded, type RunStatus } from '../../storage/formats/stored-tasks.ts';
-import type { Origin } from '../key/origins.ts';
 import type { StartedRun } from './callers/started-run.ts';
 import type { Task } from './task.ts';
 
@@ -28,14 +27,11 @@ type Change =
   | { readonly type: 'remove'; readonly task?: undefined; readonly apply: () => void };
 
 export class TaskChanges {
-  /** The last start and its handler, for `start-warnings.ts`. No commit point or undo resets this. */
-  lastStarted: { readonly name: string; readonly origin: Origin | undefined } | undefined;
   readonly #changes: Change[] = [];
 
   // ---- New changes ----
 
-  addStart(start: Omit<Start, 'type'>, origin: Origin | undefined): void {
-    this.lastStarted = { name: start.task.name, origin };
+  addStart(start: Omit<Start, 'type'>): void {
     this.#changes.push({ type: 'start', ...start });
   }
 

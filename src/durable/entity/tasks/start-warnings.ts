@@ -6,7 +6,6 @@
 import type { Life } from '../key/life.ts';
 import { here, warn } from '../key/warnings.ts';
 import { DEFAULT_POLICY } from '../outbox/retry.ts';
-import type { KeyParts } from '../state/index.ts';
 import type { TaskChanges } from './changes.ts';
 import type { Task } from './task.ts';
 
@@ -75,13 +74,4 @@ export function refuseRemovedQueue({ name, queued, owner }: Task): never {
   throw new TypeError(
     `a run of the task "${name}" cannot remove ${owner.parts.fullKey}, because that would drop ${queued} queued ${queued === 1 ? 'run' : 'runs'}. Call self.alarm({ in: 0 }) instead, and self.remove() in its handler if the task's status is 'done'`,
   );
-}
-
-/** For a method whose stream resumes by running it again. Returns whether it has started a task. */
-export function warnOfResumingStart({ life, handlers }: KeyParts, { lastStarted }: TaskChanges): boolean {
-  // `lastStarted` may come from an earlier handler. An `origin` identifies one execution of a handler.
-  if (lastStarted === undefined || lastStarted.origin !== handlers.origin) return false;
-  const what = `has started the task "${lastStarted.name}" in a method whose stream resumes. That method runs again after each move or lost connection, and may then start the task again`;
-  warn(life, { code: 'RESUMING_STREAM_CHANGES_STATE', task: lastStarted.name, what, cure: TWO_METHODS });
-  return true;
 }

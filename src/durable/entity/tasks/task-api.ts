@@ -299,7 +299,7 @@ function addStart(task: Task, changes: TaskChanges, input: Input, call?: MethodC
   if (task.run?.head.status === 'stuck' && (queued > 0 || task.run.cancelPhase !== 'none'))
     warnIfBlocked(task, changes);
   const apply = (): void => task.start({ run, ...input, ...(caller && { caller }) });
-  changes.addStart({ task, apply, args: input.args, queued, started }, parts.handlers.origin);
+  changes.addStart({ task, apply, args: input.args, queued, started });
   return started;
 }
 

@@ -34,7 +34,7 @@ import { addRerun } from './recovery/rerun.ts';
 import { resumeOnNewNode } from './recovery/stuck.ts';
 import { RowGuard } from './rows/row-guard.ts';
 import { Run } from './run/run.ts';
-import { refuseRemovedQueue, refuseRemovedStarts, warnOfResumingStart } from './start-warnings.ts';
+import { refuseRemovedQueue, refuseRemovedStarts } from './start-warnings.ts';
 import type { Attempts } from './steps/attempts.ts';
 import { Task } from './task.ts';
 import { cancelledTasksOfSend, isInRun } from './task-api.ts';
@@ -142,10 +142,6 @@ export class Tasks implements TaskOwner, WorkingPart {
 
   rerun(name: string, rerun: Rerun): RerunOutcome {
     return addRerun(this.#all.get(name), this.changes, rerun);
-  }
-
-  warnOfResumingStart(): boolean {
-    return warnOfResumingStart(this.parts, this.changes);
   }
 
   // ---- Commit points ----
