@@ -906,3 +906,25 @@ it('a lock outlasts a drain that is longer than its lease, while the other nodes
   expect(await cluster.run(held.result)).toBe('done');
   await cluster.run(Promise.all([stopped, next]), { withinMs: 10_000 });
 });
+
+describe.each(['a', 'c'] as const)('while %s registers one name after another', (name) => {
+  it('a standby on another node takes over, and a new node joins', async () => {
+    const { cluster, b, ...nodes } = await joinedCluster(3, {}, openCluster({ seed: 1, latencyMs: [1, 3] }));
+    const importer = nodes[name];
+    const first = b.spawn(Leader);
+    await cluster.run(b.global.register('leader', first));
+    b.spawn(App);
+    let isOver = false;
+    const imported = (async () => {
+      const pid = idle(importer);
+      for (let count = 0; !isOver; count++) await importer.global.register(count, pid);
+    })();
+    await cluster.advance(1_000);
+    b.exit(first, 'kill');
+    await cluster.until(() => ![undefined, first].includes(b.global.whereis('leader')), PROMPTLY);
+    const d = await cluster.start('d');
+    await cluster.run(register(d, 'new'), { withinMs: 5_000 });
+    isOver = true;
+    await cluster.run(imported);
+  });
+});

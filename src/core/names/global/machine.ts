@@ -211,6 +211,7 @@ export class GlobalMachine {
   serve(request: unknown, from: Pid): { readonly reply: unknown; readonly actions: Action[] } {
     const reply = this.#requests.serve(request, from);
     if (reply === MALFORMED) this.#countMalformed();
+    this.#registrar.retryIfFreed();
     return { reply, actions: this.#actions.take() };
   }
 

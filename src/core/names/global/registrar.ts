@@ -2,6 +2,9 @@
  * The registrar changes global names on all members. It locks the names on all of them, checks the change,
  * sends it to each member, and frees the lock. Requests that arrive meanwhile use the same lock.
  *
+ * The lock has no queue: whoever asks while it is free gets it. So a registrar that is busy for long leaves
+ * it free for a moment after each turn, and one that was refused asks again when it sees the lock freed.
+ *
  * While this node awaits a node that it has lost, the registrar waits without the lock, so that it holds up
  * no other member. After that, it asks the members before it gives out a name, because they may reach that
  * node.
@@ -23,8 +26,11 @@ const REPAIR_DELAY_MS = [20, 200] as const;
 const BATCH_SIZE = 256;
 /** The pause before this node asks again for a name whose holder it knows only from another member. */
 const ASK_AGAIN_MS = 250;
-/** How many batches can share one lock. Then the lock is freed, so that other nodes can change names too. */
+/** How many batches can share one lock. */
 const MAX_BATCHES = 33;
+/** How long this node may change names without a pause, and how long the other nodes then have to begin. */
+const TURN_MS = 500;
+const TURN_PAUSE_MS = 32;
 /**
  * How long changes wait for the connection to a new member. It allows for three attempts without an answer
  * and the start of a fourth.
@@ -74,6 +80,12 @@ export class Registrar {
   #awaitTimer: number | undefined;
   #isBusy = false;
   #refusals = 0;
+  /** Set during the pause after a refusal. */
+  #retryTimer: number | undefined;
+  /** Whether another node had the lock after the last event. */
+  #wasTaken = false;
+  /** Set from the first lock of a turn on, until the turn is over. */
+  #turnTimer: number | undefined;
 
   constructor(options: RegistrarOptions) {
     this.#o = options;
@@ -100,6 +112,7 @@ export class Registrar {
   /** Must be called after each event. */
   check(): void {
     this.#gate.check();
+    this.retryIfFreed();
     if (this.#awaitTimer === undefined || this.awaited.length > 0) return;
     this.#o.actions.stopTimer(this.#awaitTimer);
     this.#awaitTimer = undefined;
@@ -162,6 +175,7 @@ export class Registrar {
       if (!mayGoOn(isSet) || hasNewMember) this.#retry(lock);
       else {
         this.#refusals = 0;
+        this.#turnTimer ??= actions.startTimer(TURN_MS, () => (this.#turnTimer = undefined));
         this.#perform(lock, 1);
       }
     };
@@ -183,10 +197,42 @@ export class Registrar {
   #retry(lock: ClusterLock): void {
     lock.release();
     this.#refusals += 1;
-    this.#o.actions.startTimer(retryPauseMs(this.#refusals, this.#o.random), () => this.#continue());
+    this.#endTurn();
+    this.#retryAfter(this.#refusals);
+  }
+
+  #retryAfter(refusals: number): void {
+    const { actions, random } = this.#o;
+    actions.stopTimer(this.#retryTimer);
+    this.#retryTimer = actions.startTimer(retryPauseMs(refusals, random), () => this.#continue());
+  }
+
+  /** Must be called after each request to this node's server. */
+  retryIfFreed(): void {
+    const { locks, self } = this.#o;
+    const holder = locks.holderOf(GLOBAL);
+    if (holder === undefined && this.#wasTaken && this.#retryTimer !== undefined) this.#retryAfter(1);
+    this.#wasTaken = holder !== undefined && holder.node !== self;
+  }
+
+  #endTurn(): void {
+    this.#o.actions.stopTimer(this.#turnTimer);
+    this.#turnTimer = undefined;
+  }
+
+  #release(lock: ClusterLock): void {
+    lock.release(() => {
+      if (this.#waiting.length === 0) this.#endTurn();
+      else if (this.#turnTimer === undefined && this.#locked.size > 1) {
+        this.#o.actions.startTimer(TURN_PAUSE_MS, () => this.#continue());
+        return;
+      }
+      this.#continue();
+    });
   }
 
   #continue(): void {
+    this.#retryTimer = undefined;
     this.#isBusy = false;
     this.#next();
   }
@@ -196,7 +242,7 @@ export class Registrar {
     const batch = this.#o.members.awaited.length > 0 ? [] : this.#waiting.splice(0, BATCH_SIZE);
     let left = batch.length;
     if (left === 0) {
-      lock.release(() => this.#continue());
+      this.#release(lock);
       return;
     }
     const done = (): void => {
@@ -204,8 +250,8 @@ export class Registrar {
       if (left > 0) return;
       // A program that registers many names in a row sends its next request as soon as it has the answer. The
       // same lock can serve that request too.
-      if (round < MAX_BATCHES) this.#o.actions.startTimer(0, () => this.#perform(lock, round + 1));
-      else lock.release(() => this.#continue());
+      if (round === MAX_BATCHES || this.#turnTimer === undefined) this.#release(lock);
+      else this.#o.actions.startTimer(0, () => this.#perform(lock, round + 1));
     };
     const send = (replies: Replies): void => {
       for (const [at, one] of batch.entries()) {
