@@ -61,6 +61,7 @@ describeNetns('beamish doctor on one of two machines', () => {
   }, async () => {
     await there.start('app');
     expect((await ask('--secret', 's')).gossip).toMatch(/heard from 10\.77\.1\.2.* --secret/);
+    expect((await ask('app@10.77.1.2', '--secret', 's')).gossip).toContain('this command cannot read');
     expect((await ask('app@10.77.1.2', '--gossip-port', '45894')).gossip).toContain(
       'no gossip of app@10.77.1.2 arrived',
     );

@@ -117,9 +117,10 @@ function reportNodes(
   const seconds = `${LISTEN_MS / 1_000} s`;
   const list = nodes.map(({ name, from }) => `${name} (${from})`).join(', ');
   const [other] = unreadable;
+  const noOther = other === undefined ? 'nor of any other node' : 'only gossip that this command cannot read';
   if (peer !== undefined && !nodes.some(({ name }) => name === peer))
     silent(
-      `no gossip of ${peer} arrived within ${seconds}, ${list === '' ? 'nor of any other node' : `only of ${list}`}`,
+      `no gossip of ${peer} arrived within ${seconds}, ${list === '' ? noOther : `only of ${list}`}`,
       other === undefined
         ? 'Either it uses another gossip port or multicast group, or the network does not carry multicast, as in most clouds. ' +
             'On such a network, use the discovery strategy hosts, dns or db.discovery().'
