@@ -220,6 +220,54 @@ describe('in a cluster', () => {
     expect([own.missed, stream.missed]).toEqual([1, 1]);
   });
 
+  it('a loop that has gone on during a partition learns of the loss again when the peer is back', async () => {
+    const { cluster, a, b } = await pair();
+    const [busy, idle] = [a.subscribe(news), a.subscribe(topic('quiet'))];
+    read(busy);
+    read(idle);
+    await cluster.advance(1_000);
+    cluster.partition([a.name], [b.name]);
+    await cluster.advance(90_000);
+    // At this value, a loop sees `missed` and starts afresh.
+    a.publish(news, 'own');
+    await cluster.advance(100);
+    expect([busy.missed, idle.missed]).toEqual([1, 1]);
+    b.publish(news, 'lost');
+    cluster.heal();
+    await cluster.until(converged, { withinMs: 60_000 });
+    await cluster.advance(1_000);
+    expect([busy.missed, idle.missed]).toEqual([2, 1]);
+  });
+
+  it('a peer that is back has the subscribers before a loop last starts afresh', async () => {
+    const { cluster, a, b } = await pair();
+    const counts = a.subscribe(topic<number>('counts'));
+    let [published, known, missed] = [0, 0, 0];
+    void (async () => {
+      for await (const count of counts) {
+        if (counts.missed > missed) known = published;
+        missed = counts.missed;
+        if (count === known + 1) known = count;
+      }
+    })();
+    await cluster.advance(1_000);
+    cluster.partition([a.name], [b.name]);
+    await cluster.advance(90_000);
+    cluster.heal();
+    await cluster.until(
+      () => {
+        a.publish(topic('counts'), 0);
+        b.publish(topic('counts'), ++published);
+        return b.groups.members('counts').length === 1;
+      },
+      { withinMs: 60_000 },
+    );
+    await cluster.advance(1_000);
+    b.publish(topic('counts'), ++published);
+    await cluster.advance(100);
+    expect(known).toBe(published);
+  });
+
   it('a caller counts it as one when the key with its subscription has moved', async () => {
     const entities = [Room.with({ storage: memory() })];
     const { cluster, a, b } = await pair({ entities }, { entities });

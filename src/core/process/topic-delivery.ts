@@ -23,8 +23,8 @@ import { sizeOf } from './value-size.ts';
  */
 export const PUBLISHED = atom('beamish_published');
 /**
- * A subscriber gets the notice `{MISSED, Count, Why}`, without `Why` if no drop is known. Other nodes send
- * a count to this name, with the topic as for a value.
+ * A subscriber gets the notice `{MISSED, Count, Why}`, without `Why` if no drop is known. A `Count` of 0 says
+ * that a lost peer is back. Other nodes send a count to this name, with the topic as for a value.
  */
 export const MISSED = atom('beamish_missed');
 
@@ -211,5 +211,10 @@ export class TopicDelivery {
   /** Nobody knows what the peer has published since, so that counts as one value. */
   connectionLost(): void {
     for (const process of this.#subscribers) process.extra.intake!(tuple(MISSED, 1));
+  }
+
+  /** The loss that `connectionLost` has announced has lasted until now. */
+  peerIsBack(): void {
+    for (const process of this.#subscribers) process.extra.intake!(tuple(MISSED, 0));
   }
 }

@@ -50,8 +50,8 @@ export interface Subscription<T> extends AsyncIterableIterator<T>, Disposable {
   /**
    * How many values were dropped, for example because the loop was too slow. It also grows by one when values
    * may have been lost: if a caller's loop resumes, and if this node loses its connection to another one,
-   * unless that one has stopped. The count also works after `filter()` and `map()`, and on the stream that a
-   * caller or a browser reads.
+   * unless that one has stopped. If the loop goes on meanwhile, it grows again when that node is back. The
+   * count also works after `filter()` and `map()`, and on the stream that a caller or a browser reads.
    *
    * Values are also dropped if the publisher is 48 MiB ahead of a connection, so await `drained()`. While 32
    * MiB wait for a pool's blocked worker, the newest values are dropped. A node that stops drops the unread
@@ -128,6 +128,8 @@ export class Subscriber<T> extends Selectable<T> implements Subscription<T>, Bac
   #stream: Producer | undefined;
   #toldMissed = 0;
   #isRead = false;
+  /** Whether the loop has taken a value since `missed` last grew, and so may have started afresh. */
+  #hasGoneOn = false;
 
   constructor(system: ProcessSystem, caller: Caller, to: Topic<T>, options: SubscribeOptions = {}) {
     const { keep, signal } = checkOptions('', options, ['keep', 'signal']);
@@ -163,9 +165,10 @@ export class Subscriber<T> extends Selectable<T> implements Subscription<T>, Bac
   }
 
   #receive(message: unknown): void {
-    if (isNotice(message))
+    if (!isNotice(message)) this.#add(Waiting.of(message));
+    else if (message.elements[1] !== 0)
       this.#miss(message.elements[1] as number, message.elements[2] as string | undefined);
-    else this.#add(Waiting.of(message));
+    else if (this.#hasGoneOn) this.#miss(1, undefined);
     if (this.isStarved) this.#askForTurn();
   }
 
@@ -214,6 +217,7 @@ export class Subscriber<T> extends Selectable<T> implements Subscription<T>, Bac
 
   #miss(count: number, why: string | undefined): void {
     this.missed += count;
+    this.#hasGoneOn = false;
     if (why === undefined) return;
     this.#process.system.logger.report(
       'TOPIC_VALUES_DROPPED',
@@ -233,6 +237,7 @@ export class Subscriber<T> extends Selectable<T> implements Subscription<T>, Bac
     if (this.#values.length > 0) {
       if (this.#released > 0) {
         this.#released -= 1;
+        this.#hasGoneOn = true;
         const { value, holders } = this.#shift();
         return { value: (holders === 0 ? value : copyAgain(value)) as T };
       }

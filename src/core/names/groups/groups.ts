@@ -17,10 +17,8 @@ import type * as api from '../../process/groups.ts';
 import { type AnyActor, describePid, KILLED, NOPROC, SHUTDOWN, stoppedError } from '../../process/index.ts';
 import { atom, fitsAtom, MAX_ATOM_CHARACTERS } from '../../term/atom.ts';
 import { Tuple } from '../../term/tuple.ts';
-import { Scope, type ScopeOptions } from './scope.ts';
+import { DEFAULT_SCOPE, Scope, type ScopeOptions } from './scope.ts';
 
-/** As in OTP. */
-const DEFAULT_SCOPE = 'pg';
 export const SCOPES_SUPERVISOR = 'pg_scopes';
 
 const RESTARTS = { intensity: 10, period: 10_000 };

@@ -32,6 +32,8 @@ import {
 const ANSWER_LIMIT_MS = 5_000;
 /** Longer lists of pids are split, because later messages could overtake the fragments of a long one. */
 const PIDS_PER_MESSAGE = 1_000;
+/** How many lost peers are remembered. Most of them have ended, and never come back. */
+const MAX_LOST_PEERS = 1_000;
 
 export type ScopeEvent =
   /** `nodes` are the connected visible nodes. */
@@ -53,6 +55,11 @@ export type ScopeAction =
   | { readonly type: 'send'; readonly to: Pid | string; readonly message: Tuple }
   | { readonly type: 'monitor'; readonly pid: Pid }
   | { readonly type: 'demonitor'; readonly pid: Pid }
+  /**
+   * A peer that was lost has sent its members. It does that for each of our two `discover` messages, and has
+   * our members by the second time.
+   */
+  | { readonly type: 'peer_back'; readonly pid: Pid }
   | { readonly type: 'start_timer'; readonly node: string; readonly delayMs: number }
   /** Tells this node's listeners, after the change was sent to other nodes. */
   | {
@@ -88,6 +95,8 @@ export class ScopeMachine {
   readonly #peers = new Map<Pid, Peer>();
   /** Nodes that have not answered `discover` yet. */
   readonly #asked = new Map<string, Receiver>();
+  /** Peers that were lost at some time, the latest last. A node that restarts has another pid. */
+  readonly #lost = new Set<Pid>();
   #actions: ScopeAction[] = [];
 
   step(event: ScopeEvent): readonly ScopeAction[] {
@@ -259,6 +268,7 @@ export class ScopeMachine {
       if (left.length > 0) this.#remoteLeave(peer, group, left);
       if (joined.length > 0) this.#remoteJoin(peer, group, joined);
     }
+    if (this.#lost.has(pid)) this.#add({ type: 'peer_back', pid });
   }
 
   #changed(pid: Pid, changes: readonly GroupChange[]): void {
@@ -303,6 +313,9 @@ export class ScopeMachine {
 
   #drop(peer: Peer): void {
     this.#peers.delete(peer.pid);
+    this.#lost.delete(peer.pid);
+    this.#lost.add(peer.pid);
+    if (this.#lost.size > MAX_LOST_PEERS) this.#lost.delete(this.#lost.values().next().value!);
     for (const [group, members] of [...peer.groups]) this.#remoteLeave(peer, group, members.toArray());
   }
 

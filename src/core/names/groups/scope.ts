@@ -31,6 +31,9 @@ import { Tuple, tuple } from '../../term/tuple.ts';
 import { showTerm } from '../../term/value-text.ts';
 import { type ScopeAction, type ScopeEvent, ScopeMachine } from './scope-machine.ts';
 
+/** As in OTP. Topics are groups of this scope. */
+export const DEFAULT_SCOPE = 'pg';
+
 export interface ScopeOptions {
   readonly processes: ProcessSystem;
   readonly clock: Clock;
@@ -256,6 +259,9 @@ export class Scope implements api.Scope {
         if (ref !== undefined) this.#self?.demonitor(ref, { flush: true });
         return;
       }
+      case 'peer_back':
+        if (this.name === DEFAULT_SCOPE) this.#o.processes.topics.peerIsBack();
+        return;
       case 'start_timer': {
         const { node, delayMs } = action;
         const timer = this.#o.clock.setTimeout(() => {
