@@ -512,7 +512,8 @@ export class World {
         const { group } = action;
         const heardMs = host.machine.detector.lastBeat(group.to)?.sentMs ?? 0;
         const offer = { group, keys: host.keys.live() };
-        const transfer = { ...group, from: host.name, keys: offer.keys, heardMs };
+        const waiting = host.keys.waitingFor(group.to, offer.keys);
+        const transfer = { ...group, from: host.name, keys: offer.keys, waiting, heardMs };
         this.ask(host, group.to, offer);
         this.send(host, group.to, { type: 'take', offer, transfer });
         break;

@@ -8,7 +8,7 @@
  * actions of each step: any step may renew a lease.
  */
 
-import { boolean, fields, number, string, type TypeOf } from '../../../core/term/shape.ts';
+import { boolean, fields, number, optional, string, type TypeOf } from '../../../core/term/shape.ts';
 import type { KeyEvent } from '../key/key-machine.ts';
 import type { ActionOfKey, Keys, Moment } from '../key/keys.ts';
 import type { Arbitration, ArbitrationAction, ArbitrationEvent } from '../placement/arbitration.ts';
@@ -36,6 +36,8 @@ export const transferShape = fields({
   shards,
   /** The states of these keys are sent later. */
   keys: strings,
+  /** Those of the keys whose processes have only waited for the receiver. */
+  waiting: optional(strings),
   /** Whether both hosts have run the shards. */
   isConflict: boolean,
   /** When the receiver sent the last heartbeat that the sender has heard, on the clock of the receiver. */
@@ -164,7 +166,7 @@ export class Driver {
 
   /** Another host gives shards to this one. `arriving` are the keys whose states it will send. */
   take(
-    { entity, from, shards, keys: offered, isConflict, heardMs }: Transfer,
+    { entity, from, shards, keys: offered, waiting, isConflict, heardMs }: Transfer,
     around: Around & Moment,
   ): { readonly taken: Taken; readonly arriving: readonly string[]; readonly actions: readonly Action[] } {
     const [answer] = this.host.step({ type: 'take', group: { entity, shards, isConflict }, heardMs }, around);
@@ -172,7 +174,9 @@ export class Driver {
     if (answer?.type !== 'taken' || answer.shards.length === 0 || keys === undefined)
       return { taken: NOT_TAKEN, arriving: [], actions: [] };
     const taken = new Set(answer.shards);
-    const arriving = offered.filter((key) => taken.has(keys.shardOf(key)));
+    // A host that has accepted a move too late gives the shard back. That must not abort our steps.
+    const goingOn = new Set(waiting?.filter((key) => keys.machines.get(key)?.phase === 'running'));
+    const arriving = offered.filter((key) => taken.has(keys.shardOf(key)) && !goingOn.has(key));
     const running = arriving.filter((key) => {
       const machine = keys.machines.get(key);
       // With an arbiter, one of the two processes has only waited.

@@ -36,7 +36,7 @@
  *   otherwise when it has had no answer for as long as a lease lasts.
  * - *The old host has missed the new owner's acceptance*, and keeps the key. The new owner asks for a late
  *   state. When it hears twice that none will come, it stops waiting. (Once is not enough: the answer can
- *   overtake a long state.)
+ *   overtake a long state.) If the new owner gives the shard back first, the old host's process goes on.
  * - *The new owner ends.* The old host gives up after the time of a lease. Another host takes the key over
  *   from the new owner, with the saved state.
  */
@@ -176,6 +176,16 @@ export class KeyMachine<Process = unknown> {
 
   expects(from: string): boolean {
     return this.expected.some((one) => one.from === from);
+  }
+
+  /** Whether the process waits to open, has no state, and awaits none from a third host. */
+  hasNothingFor(host: string): boolean {
+    return (
+      (this.phase === 'awaiting state' || this.phase === 'awaiting lease') &&
+      !this.hasOpened &&
+      this.states.every((state) => state === ONLY_IF_STORED) &&
+      this.expected.every(({ from }) => from === host)
+    );
   }
 
   /** Returns the hosts to ask whether they will send their states. */

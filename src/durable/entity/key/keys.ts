@@ -79,6 +79,19 @@ export class Keys<Process = unknown> {
     return keys;
   }
 
+  /**
+   * Returns those of the keys whose processes have no state, and cannot open while that host runs the keys.
+   * Only with a shared storage, which has the state if one was on its way here.
+   */
+  waitingFor(host: string, keys: readonly string[]): string[] {
+    if (this.traits.storage !== 'shared') return [];
+    const held = (this.holdings.claims ?? this.holdings.seat)?.held;
+    return keys.filter((key) => {
+      const machine = this.machines.get(key)!;
+      return machine.hasNothingFor(host) && (machine.isExpecting || held?.has(this.shardOf(key)) === false);
+    });
+  }
+
   get waitingCount(): number {
     return this.waiting.size;
   }

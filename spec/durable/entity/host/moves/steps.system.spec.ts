@@ -1,7 +1,9 @@
 /** Drains and rebalances beside running steps, in virtual time. `deploysRepeatNothing` has them all at once. */
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
+import { Driver } from '../../../../../src/durable/entity/host/driver.ts';
 import { shardOf } from '../../../../../src/durable/storage/contract/shards.ts';
 import { actor, entity, hosts, limiter, memory, type Node } from '../../../../../src/index.ts';
+import { Database } from '../../../../../src/testing/explore/database.ts';
 import { SimCluster } from '../../../../../src/testing/index.ts';
 import { warningsTo } from '../../../../support/output.ts';
 import { startEach } from '../../../../support/simulated.ts';
@@ -251,6 +253,36 @@ describe('a rebalance', () => {
     expect(onNewHost.length).toBeGreaterThan(15);
     expect([w.begun.length, w.repeated(), w.codes]).toEqual([600, 0, []]);
   });
+
+  it.each(['memory', 'a database'])(
+    'repeats no step on %s if the new host accepts too late',
+    async (kind) => {
+      using w = world();
+      const database = new Database(w.cluster.network, memory());
+      const host = (name: string) => ({
+        ...w.host(name),
+        ...(kind === 'a database' && { storage: database.storageOf(name) }),
+      });
+      const a = await w.cluster.start(A, host(A));
+      await w.statuses(a, list(100));
+      await w.cluster.start(B, host(B));
+      using step = vi.spyOn(Driver.prototype, 'step');
+      const isMoving = () =>
+        step.mock.calls.some(([event]) => event.type === 'move' && event.orders.length > 0);
+      await w.cluster.until(isMoving, { withinMs: MINUTE });
+      w.cluster.pause(B);
+      // The old host waits two seconds for the answer, and then keeps the shards.
+      await w.cluster.advance(2_100);
+      const started = Promise.all(
+        list(100).map((key) => w.job(a, key, { timeout: MINUTE }).start([12 * SECOND])),
+      );
+      await w.cluster.advance(400);
+      w.cluster.resume(B);
+      await w.cluster.run(started);
+      await w.cluster.advance(MINUTE);
+      expect([w.begun.length, await w.statuses(a, list(100))]).toEqual([100, new Set(['done'])]);
+    },
+  );
 
   it('leaves a shard that stays busy where it is, and pauses it for at most 15 s in five minutes', async () => {
     using w = world();

@@ -70,8 +70,9 @@ export class Transfers {
     const offered = hosted.get(entity)!.keys.live(new Set(shards));
     // The state of a key that cannot be sent reaches the other host only through the storage.
     const keys = offered.filter((key) => canSendKey(system, key));
+    const waiting = hosted.get(entity)!.keys.waitingFor(to, keys);
     const heardMs = driver.host.detector.lastBeat(to)?.sentMs ?? 0;
-    const transfer = { entity, from: system.node, shards, keys, isConflict, heardMs };
+    const transfer = { entity, from: system.node, shards, keys, waiting, isConflict, heardMs };
     const taken = await this.#offer(to, transfer);
     const { moved, actions } = this.#core.decide((_, around) => driver.gave(group, offered, taken, around));
     routes.set(entity, taken.shards, to);
