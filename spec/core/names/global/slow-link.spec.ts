@@ -40,3 +40,27 @@ it.each([
   end.abort();
   expect(await cluster.run(Promise.all(holders))).toEqual(['held', 'held']);
 });
+
+it('a lock stays held while each renewal waits for 25 seconds behind an import', {
+  tags: 'slow',
+}, async () => {
+  await using cluster = new SimCluster({ seed: 1, record: false });
+  // Of two nodes, only the one with the larger name needs the other one's answers.
+  await cluster.start('a');
+  const holder = await cluster.start('b');
+  await cluster.until(all(converged, namesAgree), { withinMs: 10_000 });
+  await cluster.advance(3_000);
+  const entered = Promise.withResolvers<AbortSignal>();
+  const end = Promise.withResolvers<string>();
+  const result = holder.global.trans('import', (signal) => {
+    entered.resolve(signal);
+    return end.promise;
+  });
+  const signal = await cluster.run(entered.promise);
+  await sendImport(cluster, 'b', 'a', 25);
+  const isOver = await sendImport(cluster, 'b', 'a', 50, 50);
+  await cluster.until(isOver, { withinMs: 60_000 });
+  expect(signal.aborted).toBe(false);
+  end.resolve('held');
+  expect(await cluster.run(result)).toBe('held');
+});

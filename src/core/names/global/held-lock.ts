@@ -59,8 +59,8 @@ export class HeldLock {
   readonly #leaseMs: number;
   /** This node's name server, which forgets its locks if it ends. */
   readonly #server: Process | undefined;
-  /** The nodes, and the database, whose answer to a renewal is on its way. */
-  readonly #asked = new Set<string>();
+  /** The nodes, and the database, whose answer to the last renewal is on its way, and since when. */
+  readonly #askedMs = new Map<string, number>();
   /** The nodes that have freed the lock, because they were disconnected on purpose. */
   readonly #parted = new Set<string>();
   readonly #releasedOn = new Set<string>();
@@ -285,10 +285,12 @@ export class HeldLock {
     });
   }
 
+  /** A renewal does not wait for a late answer. Otherwise two round trips would have to fit into the lease. */
   #renew(voter: string, ask: (askedMs: number) => Promise<void>): void {
-    if (this.#asked.has(voter) || this.isReleased) return;
-    this.#asked.add(voter);
-    void ask(this.#o.net.watch.nowMs()).finally(() => this.#asked.delete(voter));
+    const nowMs = this.#o.net.watch.nowMs();
+    if (nowMs - (this.#askedMs.get(voter) ?? -Infinity) < this.#pauseMs / 2 || this.isReleased) return;
+    this.#askedMs.set(voter, nowMs);
+    void ask(nowMs).finally(() => this.#askedMs.get(voter) === nowMs && this.#askedMs.delete(voter));
   }
 
   /** Returns whether the database has had the row all the time. */
