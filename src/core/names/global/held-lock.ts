@@ -285,7 +285,7 @@ export class HeldLock {
     });
   }
 
-  /** A renewal does not wait for a late answer. Otherwise two round trips would have to fit into the lease. */
+  /** A renewal does not wait for a late answer, or two round trips would have to fit into the lease. */
   #renew(voter: string, ask: (askedMs: number) => Promise<void>): void {
     const nowMs = this.#o.net.watch.nowMs();
     if (nowMs - (this.#askedMs.get(voter) ?? -Infinity) < this.#pauseMs / 2 || this.isReleased) return;
