@@ -71,7 +71,7 @@ it('the log says when a removal drops queued runs', async () => {
   const mail = (await cluster.start('a@a.sim', { entities: [Mail], storage: memory() })).client(Mail('1'));
   await cluster.run(Promise.all([mail.send(), mail.send(), mail.send()]));
   await cluster.run(mail.remove());
-  expect(String(cluster.timeline)).toContain('"send" of mail/1 drops 2 queued runs');
+  expect(String(cluster.timeline)).toMatch(/"send" of mail\/1 drops 2 queued runs.*\[QUEUED_RUNS_DROPPED\]/);
 });
 
 it.each(['queue', 'replace'])(
