@@ -3,11 +3,10 @@
 import { show } from '../checks.ts';
 import { type BeamishError, CallTimeoutError, EncodeError, OptionsError, ofCall } from '../errors.ts';
 import { Atom, fitsAtom, MAX_ATOM_CHARACTERS } from '../term/atom.ts';
-import { Pid } from '../term/identifiers.ts';
 import { Tuple } from '../term/tuple.ts';
 import { showTerm } from '../term/value-text.ts';
 import { whyChildRefused } from './child-term.ts';
-import { type AnyDestination, At, describeDestination, Global } from './destination.ts';
+import { type AnyDestination, At, describeDestination, Global, isRemote } from './destination.ts';
 import { describeReceiver } from './late-calls.ts';
 import {
   IDEMPOTENCY_BEGUN,
@@ -132,10 +131,8 @@ function whyNotOnce(target: string, reason: unknown): string | undefined {
 
 function whyFailed(call: PendingCall, target: string, how: CallFailure, reason: unknown): string {
   // A target on this node was found, but can still exit with `noproc` if a call that it made has failed.
-  if (reason === NOPROC && (call.target instanceof Pid || call.target instanceof At))
-    return `${target} does not exist`;
-  const isRemote = call.target instanceof Pid || call.target instanceof At;
-  const refusal = isRemote ? whyChildRefused(call.args[0], reason) : undefined;
+  if (reason === NOPROC && isRemote(call.target)) return `${target} does not exist`;
+  const refusal = isRemote(call.target) ? whyChildRefused(call.args[0], reason) : undefined;
   if (refusal !== undefined) return `${target} ${refusal}`;
   if (reason === HEAP_FULL)
     return `the heap of the node of ${target} is nearly full, so it starts no more keys. Retry later`;

@@ -30,6 +30,7 @@ import {
   describeDestination,
   Global,
   isClusterWide,
+  isRemote,
   isRouted,
   type RoutedAddress,
 } from './destination.ts';
@@ -517,10 +518,6 @@ export class Calls {
     for (const call of calls) this.withdraw(call);
     if (calls.length > 0) this.#system.router!.unreachable(node, calls);
   }
-}
-
-function isRemote(target: PendingCall['target']): target is Pid | At {
-  return target instanceof Pid || target instanceof At;
 }
 
 /** The arguments of a call or cast that is cluster-wide, or that the option `encodeLocal` must `encode`. */

@@ -78,6 +78,10 @@ export function isRouted(to: unknown): to is RoutedAddress {
 /** The receiver may run on any node, so it shares no data with its senders even on this one. */
 export const isClusterWide = (to: unknown): boolean => to instanceof Global || isRouted(to);
 
+/** Whether the target of a call is on another node. On this node, the target is the process itself. */
+export const isRemote = (target: unknown): target is Pid | At =>
+  target instanceof Pid || target instanceof At;
+
 /** Reads a text of `describeDestination`: `room/42`, or `queue` without a key. A key may contain slashes. */
 export function addressOf(text: string): RoutedAddress {
   const at = text.indexOf('/');

@@ -1,7 +1,7 @@
 /** Finds out for the error of a call what the called process is, what it has been doing, and since when. */
-import { Pid } from '../term/identifiers.ts';
+import type { Pid } from '../term/identifiers.ts';
 import { Tuple } from '../term/tuple.ts';
-import { At, describeDestination, Global, isRouted } from './destination.ts';
+import { At, describeDestination, Global, isRemote, isRouted } from './destination.ts';
 import { Cast, GEN_CALL, GEN_CAST, methodOf, PendingCall } from './pending-calls.ts';
 import { BUSY, Process } from './process.ts';
 import { describePid } from './reasons.ts';
@@ -90,8 +90,7 @@ function describeWork(
 }
 
 export function describeTarget({ target }: PendingCall): string {
-  if (isRouted(target) || target instanceof Pid || target instanceof At || target instanceof Global)
-    return describeDestination(target);
+  if (isRouted(target) || isRemote(target) || target instanceof Global) return describeDestination(target);
   return `${describePid(target.pid)} (${target.label})`;
 }
 
@@ -125,9 +124,7 @@ export class LateCalls {
   /** Returns the text for the error of a call whose time is up. */
   describe(call: PendingCall): string {
     const { target } = call;
-    const isConnecting =
-      (target instanceof Pid || target instanceof At) &&
-      this.#system.sink.isConnecting?.(target.node) === true;
+    const isConnecting = isRemote(target) && this.#system.sink.isConnecting?.(target.node) === true;
     const who = describeReceiver(call) + (isConnecting ? ', whose node is not connected yet,' : '');
     const late = `no answer from ${who} within ${call.timeoutMs} ms`;
     if (target instanceof Global)
@@ -173,7 +170,7 @@ export class LateCalls {
   ask(call: PendingCall): void {
     const { target, routed } = call;
     const { sink, remoteCaller, clock, drainSignal } = this.#system;
-    if (!(target instanceof Pid || target instanceof At) || this.#asked.has(call)) return;
+    if (!isRemote(target) || this.#asked.has(call)) return;
     if (remoteCaller === undefined || sink.isBeam?.(target.node) || sink.isConnecting?.(target.node)) return;
     const name = routed === undefined ? nameAtNode(target) : describeDestination(routed);
     const key = `${name} ${target.node}`;
@@ -201,8 +198,7 @@ export class LateCalls {
   findActor({ target, timeoutMs, deadlineMs }: PendingCall, done: (actor?: string) => void): void {
     const { sink, remoteCaller, clock, drainSignal: signal } = this.#system;
     const leftMs = timeoutMs > 0 ? Math.floor((deadlineMs - clock.nowMs()) / 2) : ACTOR_NAME_MS;
-    const isAway = target instanceof Pid || target instanceof At;
-    if (isAway && remoteCaller !== undefined && !sink.isBeam?.(target.node) && leftMs > 0) {
+    if (isRemote(target) && remoteCaller !== undefined && !sink.isBeam?.(target.node) && leftMs > 0) {
       const options = { timeout: Math.min(leftMs, ACTOR_NAME_MS), signal };
       remoteCaller(target.node, 'beamish', 'process', [nameAtNode(target), true], options).then(
         (answer) => done((answer as { actor?: string } | undefined)?.actor),

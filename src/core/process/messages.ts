@@ -27,8 +27,8 @@ import type { ProcessSystem } from './system.ts';
 const BADARG = atom('badarg');
 const SHOWN_CHARACTERS = 300;
 
-/** The call of a request may have ended already, for example by its timeout. */
-const isRequest = (message: unknown): boolean => message instanceof Tuple && message.elements[0] === GEN_CALL;
+const isRequest = (message: unknown): message is Tuple =>
+  message instanceof Tuple && message.elements[0] === GEN_CALL;
 
 export class Messages {
   readonly #system: ProcessSystem;
@@ -144,7 +144,7 @@ export class Messages {
     const { handovers, signals, node, outside, sink } = this.#system;
     const handover = handovers.from(to);
     if (handover === undefined) return;
-    if (!(message instanceof Tuple && message.elements[0] === GEN_CALL)) {
+    if (!isRequest(message)) {
       handover.hold((holder) =>
         holder.node === node ? this.deliver(holder, message, from) : sink.send(outside.pid, holder, message),
       );
@@ -171,12 +171,7 @@ export class Messages {
         return;
       }
     }
-    if (
-      draining &&
-      message instanceof Tuple &&
-      message.elements[0] === GEN_CALL &&
-      this.#system.refusesCalls(process)
-    )
+    if (draining && isRequest(message) && this.#system.refusesCalls(process))
       answers.refuseDropped(message, DRAINING);
     else this.post(process, message, from);
   }
@@ -212,6 +207,7 @@ export class Messages {
    */
   notSent(from: Pid, message: unknown, error: Error): void {
     const system = this.#system;
+    // The call of a request may have ended already, for example by its timeout.
     if (system.calls.failOf(message, error) || isRequest(message)) return;
     const sender = system.lookup(from);
     if (sender !== undefined && (isOfProgram(sender) || sender.fullKey !== undefined))
