@@ -1,6 +1,6 @@
 /** The option `admin` with its checks. The server in `tools/admin/` is loaded only if the option is set. */
 
-import { checkBoolean, checkPlain, checkText, showWord, wrongOption } from './core/checks.ts';
+import { checkBoolean, checkFunction, checkPlain, checkText, showWord, wrongOption } from './core/checks.ts';
 import { OptionsError } from './core/errors.ts';
 import { checkAddress, checkAll, integer, type Start, type Table } from './core/runtime/option-table.ts';
 import { tidyOptions } from './core/settings.ts';
@@ -103,7 +103,7 @@ export function checkAdmin(option: string, given: AdminOptions, start: Start): R
 
 function checkReadyChecks(option: string, given: NonNullable<AdminOptions['checks']>) {
   for (const [name, check] of Object.entries(checkPlain(option, given)))
-    if (typeof check !== 'function') throw wrongOption(`${option}.${name}`, 'a function', showWord(check));
+    checkFunction(`${option}.${name}`, check);
   return given;
 }
 

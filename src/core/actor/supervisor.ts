@@ -326,11 +326,8 @@ class Supervisor {
   }
 
   async #restart(id: unknown): Promise<Pid | StartFailure> {
-    if (this.#simple) return { reason: SIMPLE };
-    const child = this.#find(id);
-    if (child === undefined) return { reason: atom('not_found') };
-    if (child.process !== undefined) return { reason: atom('running') };
-    if (child.pause !== undefined) return { reason: RESTARTING };
+    const child = this.#findStopped(id);
+    if (!(child instanceof Child)) return child;
     const failure = await this.#supervision.start(child, true);
     return failure ?? child.pid!;
   }
@@ -351,13 +348,18 @@ class Supervisor {
   }
 
   #delete(id: unknown): StartFailure | undefined {
+    const child = this.#findStopped(id);
+    if (!(child instanceof Child)) return child;
+    this.#supervision.remove(child);
+    return undefined;
+  }
+
+  #findStopped(id: unknown): Child | StartFailure {
     if (this.#simple) return { reason: SIMPLE };
     const child = this.#find(id);
     if (child === undefined) return { reason: atom('not_found') };
     if (child.process !== undefined) return { reason: atom('running') };
-    if (child.pause !== undefined) return { reason: RESTARTING };
-    this.#supervision.remove(child);
-    return undefined;
+    return child.pause === undefined ? child : { reason: RESTARTING };
   }
 
   #find(id: unknown): Child | undefined {

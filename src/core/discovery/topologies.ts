@@ -1,6 +1,6 @@
 /** Checks the option `discovery` of a node: one strategy, or several strategies and topologies by name. */
 
-import { checkKeys, isPlain, showWord, wrongOption } from '../checks.ts';
+import { checkFunction, checkKeys, isPlain, showWord, wrongOption } from '../checks.ts';
 import type { Strategy, Topology } from './strategy.ts';
 
 type Topologies = Readonly<Record<string, Strategy | Topology>>;
@@ -24,8 +24,7 @@ export function checkDiscovery(option: string, given: Strategy | Topologies = {}
     // A topology may be an instance of a class, which `checkOptions` would refuse.
     checkKeys(path, topology, ['strategy', 'connect', 'disconnect', 'listNodes']);
     for (const key of ['connect', 'disconnect', 'listNodes'] as const)
-      if (topology[key] !== undefined && typeof topology[key] !== 'function')
-        throw wrongOption(`${path}.${key}`, 'a function', showWord(topology[key]));
+      if (topology[key] !== undefined) checkFunction(`${path}.${key}`, topology[key]);
   }
   return topologies;
 }
