@@ -33,13 +33,12 @@ const keyOf = ({ node, creation, serial, id }: Pid): string => `${node} ${creati
 
 export function watchName(system: ProcessSystem, child: ChildName): () => void {
   const { name } = child;
-  const byName = watchers.get(system) ?? new TermMap<Set<ChildName>>();
-  if (!watchers.has(system)) {
+  const byName = watchers.getOrInsertComputed(system, () => {
     system.registry.global.on('unregistered', (released, holder) => {
       for (const other of byName.get(released) ?? []) void other.released(holder);
     });
-    watchers.set(system, byName);
-  }
+    return new TermMap();
+  });
   const children = byName.get(name) ?? new Set();
   byName.set(name, children.add(child));
   return () => {
@@ -87,8 +86,7 @@ export function endStandbys({ name, heir, pids }: ChildName, system: ProcessSyst
 
 /** @param holders - the processes of the finished child, and its heir. The standbys of other holders stay */
 export function endStandbysHere(system: ProcessSystem, name: GlobalName, holders: readonly Pid[]): void {
-  const known = finished.get(system) ?? new Set();
-  finished.set(system, known);
+  const known = finished.getOrInsertComputed(system, () => new Set());
   for (const pid of holders) known.add(keyOf(pid));
   for (const oldest of known) {
     if (known.size <= MAX_FINISHED) break;

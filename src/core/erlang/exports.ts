@@ -127,8 +127,7 @@ export class Exports implements ExportedFunctions {
   add(source: ExportOptions): void {
     for (const [name, given] of Object.entries(source)) {
       if (given === true) continue;
-      const module = this.#modules.get(name) ?? new Map<string, ExportedFunction>();
-      this.#modules.set(name, module);
+      const module = this.#modules.getOrInsertComputed(name, () => new Map());
       const isJson = given instanceof JsonFunctions;
       for (const [fn, run] of Object.entries(isJson ? given.functions : given) as [
         string,

@@ -60,11 +60,8 @@ export class Background {
 
   /** @param name - of the lane. Lanes are never deleted, so use few names */
   add(name: string, piece: () => void): void {
-    const lane = this.#lanes.get(name) ?? new Mailbox();
-    if (lane.length === 0) {
-      this.#lanes.set(name, lane);
-      this.#turns.push(lane);
-    }
+    const lane = this.#lanes.getOrInsertComputed(name, () => new Mailbox());
+    if (lane.length === 0) this.#turns.push(lane);
     lane.push(piece);
     this.waiting += 1;
     if (this.#sliceMs === undefined && this.#phase === 'free') this.#beginSlice(this.#clock.nowMs());

@@ -156,9 +156,7 @@ export class Requests {
     // The sender counts this node as a member, but is none of ours. It may not reach our members, and
     // those that still count it as a member accept a change that this node has ignored.
     if (!this.#o.members.known.has(registrar.node)) this.#o.registrar.repair(name, this.#o.table.get(name));
-    const names = this.#changes.get(registrar);
-    if (names === undefined) this.#changes.set(registrar, [name]);
-    else names.push(name);
+    this.#changes.getOrInsert(registrar, []).push(name);
   }
 
   /**

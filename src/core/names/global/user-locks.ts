@@ -84,8 +84,7 @@ export class UserLocks {
    * @throws the reason of a loss, after the lock is freed, unless there is a `next`
    */
   async #free(lock: Lock, owner: Process, nodes: LockOptions['nodes'], next?: HeldLock): Promise<void> {
-    const locks = this.#byOwner.get(owner) ?? new TermMap<HeldLock[]>();
-    this.#byOwner.set(owner, locks);
+    const locks = this.#byOwner.getOrInsertComputed(owner, () => new TermMap());
     const earlier = locks.get(lock) ?? [];
     const freed = earlier.map(async (one) => {
       try {
