@@ -90,8 +90,8 @@ export class IncomingConnections {
     this.#isAccepting = isAccepting;
   }
 
-  closeUnauthenticated(error: BeamishError, reason: 'stopping'): void {
-    for (const socket of [...this.#limits.open]) socket.close(error, reason);
+  closeUnauthenticated(error: BeamishError): void {
+    for (const socket of [...this.#limits.open]) socket.close(error, 'stopping');
   }
 
   /** Whether a peer has connected that has not proven the cookie yet. */

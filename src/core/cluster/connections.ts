@@ -266,7 +266,7 @@ export class Connections {
     this.#stopped = why;
     this.#incoming.setAccepting(false);
     this.#giveUpAll(why);
-    this.#incoming.closeUnauthenticated(new ConnectionError(why), 'stopping');
+    this.#incoming.closeUnauthenticated(new ConnectionError(why));
     for (const connection of [...this.#up.values()]) {
       sayStopped(connection, this.#options.settings, ending);
       connection.end('stopping');

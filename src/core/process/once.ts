@@ -10,8 +10,8 @@ import { hash } from 'node:crypto';
 import { atom } from '../term/atom.ts';
 import { Tuple, tuple } from '../term/tuple.ts';
 
-export const ONCE = atom('$beamish:once');
-export const DURABLE = atom('$beamish:durable');
+const ONCE = atom('$beamish:once');
+const DURABLE = atom('$beamish:durable');
 /** The call has committed or begun a generator, but no answer was stored. */
 export const IDEMPOTENCY_BEGUN = atom('idempotency_begun');
 export const IDEMPOTENCY_CONFLICT = atom('idempotency_conflict');

@@ -26,7 +26,7 @@ export const KILLED = atom('killed');
 export const NOPROC = atom('noproc');
 export const NOCONNECTION = atom('noconnection');
 export const UNDEF = atom('undef');
-export const NOCATCH = atom('nocatch');
+const NOCATCH = atom('nocatch');
 export const CALLING_SELF = atom('calling_self');
 export const MAILBOX_FULL = atom('mailbox_full');
 /** The node has no memory for another key, and has not begun with the call. */

@@ -153,7 +153,7 @@ export function schedulerWallTime(host: BackendView['host'], { uptimeMs }: Stati
  * Returns the memory of the JavaScript engine in the form of Erlang's `system_info({allocator_sizes, _})`.
  * The heap and the binary data outside of it appear as two allocators.
  */
-export function allocators(host: BackendView['host']): readonly Tuple[] {
+function allocators(host: BackendView['host']): readonly Tuple[] {
   const { heapBytes, heapUsedBytes, externalBytes } = host.memory();
   const one = (name: string, usedBytes: number, bytes: number): Tuple => {
     const type = atom(name);

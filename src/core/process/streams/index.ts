@@ -43,7 +43,7 @@
  */
 export { Floor, numberOf, POSITION, RESUME } from './floor.ts';
 export { Follower } from './follower.ts';
-export { type ForBrowser, Link, type LinkedCall, type Sink } from './link.ts';
+export { Link, type LinkedCall, type Sink } from './link.ts';
 export { Producer, type ProducerOptions, runningStream } from './producer.ts';
 export {
   isHandle,
