@@ -374,6 +374,25 @@ describe('`beamish start`', () => {
     expect(await closed).toEqual([0, null]);
   });
 
+  it('exits with 1 if its node stops itself for a renamed field', { tags: 'slow' }, async () => {
+    // The node cannot read a custom backend by itself, so only the first load shows it the old field.
+    const file = await moduleFile(
+      'renamed.mjs',
+      `const storage = {
+         open: async (key) => ({ state: key === 'wallet/ada' ? { credit: 100 } : undefined, token: 1 }),
+         save: async () => {},
+         remove: async () => {},
+         due: async () => [],
+         keys: async () => ['ada'],
+       };
+       export const Wallet = entity('wallet', { state: { balance: 0 }, storage }, () => ({ read() {} }));
+       export default (node) => node.client(Wallet('ada')).read().catch(() => {});`,
+    );
+    const { code, err } = await run('start', '--no-gossip', '--load', file);
+    expect(err).toContain('STATE_FIELD_RENAMED');
+    expect(code).toBe(1);
+  });
+
   it('adds an address of this machine to a name without a host', { tags: 'slow' }, async () => {
     const node = new Running(['--name', 'nearby', '--no-gossip']);
     expect(await node.eventOf('up')).toMatchObject({ name: 'nearby@127.0.0.1' });

@@ -122,7 +122,7 @@ async function stoppedFromOutside(node: Node): Promise<void> {
   try {
     await node.joined({ nodes: Number.MAX_SAFE_INTEGER, timeout: Number.POSITIVE_INFINITY });
   } catch (error) {
-    if ((error as ExitError).reason === atom('storage_mismatch')) throw error;
+    if ((error as ExitError).reason !== atom('shutdown')) throw error;
   }
 }
 
