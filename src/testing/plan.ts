@@ -119,7 +119,7 @@ const KNOWN: readonly (keyof FaultPlanOptions)[] = [
 ];
 const MAX_NODES = 26;
 /** `crash` is here twice, so that it is half of the deaths. */
-const DEATHS: readonly FaultKind[] = ['crash', 'crash', 'stop', 'drain'];
+export const DEATHS: readonly FaultKind[] = ['crash', 'crash', 'stop', 'drain'];
 
 export function checkPlanOptions(options: FaultPlanOptions): Required<FaultPlanOptions> {
   const {

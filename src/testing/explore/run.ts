@@ -4,7 +4,7 @@ import { messageOf } from '../../core/errors.ts';
 import { isOfThrow } from '../../core/process/index.ts';
 import { showData } from '../../core/term/value-text.ts';
 import { describeStep, failIfFalse, ignoreFailure, inject } from '../check.ts';
-import type { FaultPlan } from '../plan.ts';
+import { DEATHS, type FaultPlan } from '../plan.ts';
 import { SimCluster, type SimClusterOptions } from '../simulation/cluster.ts';
 import { onStandstill } from '../simulation/functions/index.ts';
 import { linkSettingsOf } from '../simulation/links.ts';
@@ -367,9 +367,7 @@ function endFaults(
   for (const name of nodes) {
     if (cluster.isPaused(name)) cluster.resume(name);
     // A program that has ended by itself stays down.
-    const isOff = steps.some(
-      (step) => ['crash', 'stop', 'drain'].includes(step.fault) && 'node' in step && step.node === name,
-    );
+    const isOff = steps.some((step) => DEATHS.includes(step.fault) && 'node' in step && step.node === name);
     if (isOff && !cluster.isAlive(name)) ignoreFailure(cluster.restart(name));
   }
 }

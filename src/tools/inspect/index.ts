@@ -45,7 +45,7 @@ export interface ProcessRow {
   readonly parent: string | undefined;
 }
 
-export interface ProcessPage {
+interface ProcessPage {
   /** Includes the processes that are not on this page. */
   readonly total: number;
   readonly rows: readonly ProcessRow[];
