@@ -137,7 +137,7 @@ export function within<T>(
 }
 
 /** @throws the signal's reason if it is aborted first */
-export function delay(clock: Clock, delayMs: number, signal: AbortSignal): Promise<void> {
+export function delay(clock: Clock, delayMs: number, signal?: AbortSignal): Promise<void> {
   return waitFor<void>([signal], (resolve) => {
     const timer = clock.setTimeout(resolve, delayMs);
     return () => clock.clearTimeout(timer);

@@ -1,5 +1,5 @@
 /** After a failure of the storage, delays the calls that go to the next process, to prevent a tight loop. */
-import { backoffMs } from '../../../core/platform/wait.ts';
+import { backoffMs, delay } from '../../../core/platform/wait.ts';
 import { PendingCall } from '../../../core/process/index.ts';
 import type { Life } from '../key/life.ts';
 
@@ -15,7 +15,5 @@ export async function pauseBeforeRepeats(life: Life): Promise<void> {
     if (call instanceof PendingCall && call.once !== undefined)
       attempts = Math.max(attempts, ++call.once.failures);
   if (attempts === 0 || life.system.stopping || life.order === 'shutdown') return;
-  await new Promise<void>((resolve) =>
-    life.clock.setTimeout(resolve, backoffMs(attempts, FIRST_PAUSE_MS, LONGEST_PAUSE_MS)),
-  );
+  await delay(life.clock, backoffMs(attempts, FIRST_PAUSE_MS, LONGEST_PAUSE_MS));
 }

@@ -10,7 +10,7 @@
  */
 import type { TimerHandle } from '../../../core/platform/clock.ts';
 import { queueMicrotask } from '../../../core/platform/microtasks.ts';
-import { atMost } from '../../../core/platform/wait.ts';
+import { atMost, delay } from '../../../core/platform/wait.ts';
 import type { ProcessSystem } from '../../../core/process/index.ts';
 import type { Lists } from '../../storage/formats/envelope.ts';
 import { earliest, type StoredTask, stepsOf, tasksIn, withArgs } from '../../storage/formats/stored-tasks.ts';
@@ -267,7 +267,7 @@ export class Tasks implements TaskOwner, WorkingPart {
     const { clock } = this.system;
     // If earlier processes could not write, the first turn waits, so that the restarts are no tight loop.
     const pauseMs = this.hasRun ? undefined : this.failedWrites.pauseMs;
-    if (pauseMs !== undefined) await new Promise<void>((resolve) => clock.setTimeout(resolve, pauseMs));
+    if (pauseMs !== undefined) await delay(clock, pauseMs);
     this.hasRun = true;
     for (let turns = 0, task = this.#nextTask(); task !== undefined; task = this.#nextTask()) {
       // An exit signal has ended the process, and `onStop` runs.

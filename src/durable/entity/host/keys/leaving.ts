@@ -3,7 +3,7 @@
  * saves its state and runs `onStop`. Then the host gets the state and the unhandled messages. Only the order
  * `idle` can be taken back. `key-process.ts` calls these functions between two handlers.
  */
-import { atMost } from '../../../../core/platform/wait.ts';
+import { atMost, delay } from '../../../../core/platform/wait.ts';
 import { describeThrown, PendingCall, type Process, SHUTDOWN, Tick } from '../../../../core/process/index.ts';
 import { Tuple, tuple } from '../../../../core/term/tuple.ts';
 import { LEAVES, type Leave } from '../../key/key-machine.ts';
@@ -68,7 +68,7 @@ export async function leaveAfterReplies(key: HostedKey): Promise<void> {
     await state.takeTurns?.();
     const due = process.alive ? takeDue(process) : undefined;
     if (due !== undefined) await state.handle(due);
-    await new Promise<void>((resolve) => clock.setTimeout(resolve, due ? 0 : REPLY_CHECK_MS));
+    await delay(clock, due ? 0 : REPLY_CHECK_MS);
     await state.settle?.();
   }
   if (process.alive) await leaveNow(key, key.order!);

@@ -1,7 +1,7 @@
 /** The end of a host. A drain calls `leave` to move the keys. Each stop then calls `finish` for the rest. */
 
 import { CallTimeoutError } from '../../../../core/errors.ts';
-import { atMost } from '../../../../core/platform/wait.ts';
+import { atMost, delay } from '../../../../core/platform/wait.ts';
 import { entranceName, type ProcessSystem } from '../../../../core/process/index.ts';
 import { STOP_MS } from '../../../../core/process/shutdown.ts';
 import type { Scan } from '../../operations/search/scan.ts';
@@ -63,8 +63,7 @@ export class Departure {
 
   async #waitWhile(isBusy: () => boolean, endMs: number): Promise<void> {
     const { clock } = this.#system;
-    while (isBusy() && clock.nowMs() < endMs)
-      await new Promise<void>((resolve) => clock.setTimeout(resolve, CHECK_MS));
+    while (isBusy() && clock.nowMs() < endMs) await delay(clock, CHECK_MS);
   }
 
   #reportAwaited(awaited: readonly string[], why: string): void {

@@ -6,6 +6,7 @@
 
 import { messageOf } from '../../../../core/errors.ts';
 import { queueMicrotask } from '../../../../core/platform/microtasks.ts';
+import { delay } from '../../../../core/platform/wait.ts';
 import { canSendKey, isUnsendable, type ProcessSystem } from '../../../../core/process/index.ts';
 import { fullKey } from '../../../storage/contract/shards.ts';
 import { type Envelope, ONLY_IF_STORED } from '../../../storage/formats/envelope.ts';
@@ -117,8 +118,7 @@ export class StateHandoff {
       () => true,
       () => false,
     );
-    if (!hasArrived && !system.stopping)
-      await new Promise<void>((resolve) => void system.clock.setTimeout(resolve, REPEAT_MS));
+    if (!hasArrived && !system.stopping) await delay(system.clock, REPEAT_MS);
     const nowMs = system.clock.nowMs();
     const lost: string[] = [];
     for (const { key, state, lostMs = nowMs } of states) {

@@ -1,6 +1,7 @@
 /** Moves shards between this host and others: it asks the other host, and tells the driver the answer. */
 
 import { ExitError } from '../../../../core/errors.ts';
+import { delay } from '../../../../core/platform/wait.ts';
 import { canSendKey, NOCONNECTION } from '../../../../core/process/index.ts';
 import { fullKey } from '../../../storage/contract/shards.ts';
 import type { Scan } from '../../operations/search/scan.ts';
@@ -97,7 +98,7 @@ export class Transfers {
       } catch (error) {
         const isLost = error instanceof ExitError && error.reason === NOCONNECTION;
         if (!isLost || (isFirst && !error.mayHaveRun) || system.clock.nowMs() >= endMs) return NOT_TAKEN;
-        await new Promise<void>((resolve) => void system.clock.setTimeout(resolve, OFFER_PAUSE_MS));
+        await delay(system.clock, OFFER_PAUSE_MS);
       }
   }
 

@@ -11,7 +11,7 @@
 
 import { isPlain } from '../../../../core/checks.ts';
 import { ExitError, FencedError, type OptionsError } from '../../../../core/errors.ts';
-import { atMost, backoffMs } from '../../../../core/platform/wait.ts';
+import { atMost, backoffMs, delay } from '../../../../core/platform/wait.ts';
 import type { ProcessSystem } from '../../../../core/process/index.ts';
 import { atom } from '../../../../core/term/atom.ts';
 import { inspectionOf, isCopies } from '../../../storage/contract/abilities.ts';
@@ -187,7 +187,7 @@ export class FieldCheck {
         if (attempt === ATTEMPTS) throw new Error(`other hosts keep checking ${definition.name}. Try again`);
       }
       const pauseMs = random.between(0, backoffMs(attempt, 20, 500));
-      await new Promise<void>((resolve) => clock.setTimeout(resolve, pauseMs));
+      await delay(clock, pauseMs);
     }
   }
 

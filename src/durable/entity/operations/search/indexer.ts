@@ -6,7 +6,7 @@
  * each other busy. What older code writes later is left to the next query.
  */
 import { messageOf } from '../../../../core/errors.ts';
-import { atMost } from '../../../../core/platform/wait.ts';
+import { atMost, delay } from '../../../../core/platform/wait.ts';
 import { indexOf } from '../../../storage/contract/abilities.ts';
 import type { EntryOf } from '../../../storage/contract/term-index.ts';
 import { exists, open } from '../../../storage/formats/envelope.ts';
@@ -126,7 +126,7 @@ export class Indexer {
     let beganMs = firstMs;
     await indexOf(options.storage)!.rebuild(name, signature, entryOf, async () => {
       const restMs = Math.min(clock.nowMs() - beganMs, MAX_REST_MS);
-      if (rebuild.waiting === 0) await new Promise<void>((resolve) => clock.setTimeout(resolve, restMs));
+      if (rebuild.waiting === 0) await delay(clock, restMs);
       this.#checkRunning(name);
       beganMs = clock.nowMs();
     });

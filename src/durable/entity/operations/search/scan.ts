@@ -1,7 +1,7 @@
 /** Reads the stored values of keys one by one, in the way that their storage allows. */
 
 import { CallTimeoutError, messageOf } from '../../../../core/errors.ts';
-import { within } from '../../../../core/platform/wait.ts';
+import { delay, within } from '../../../../core/platform/wait.ts';
 import { EntityAddress } from '../../../../core/process/index.ts';
 import { copiesReader } from '../../../storage/backends/copies/reader.ts';
 import { inspectionOf, isCopies } from '../../../storage/contract/abilities.ts';
@@ -126,7 +126,7 @@ export class Scan {
           OWNER_MS,
         );
       }
-      await new Promise<void>((resolve) => system.clock.setTimeout(resolve, RETRY_MS));
+      await delay(system.clock, RETRY_MS);
     }
   }
 

@@ -6,6 +6,7 @@
  */
 import { FencedError, messageOf } from '../../../../core/errors.ts';
 import type { Clock, TimerHandle } from '../../../../core/platform/clock.ts';
+import { delay } from '../../../../core/platform/wait.ts';
 import {
   type Arbiter,
   type Change,
@@ -85,7 +86,7 @@ export class Claim {
       const first = await look();
       const endMs = this.#clock.nowMs() + 2 * LATE_MS;
       while (first.length > 0 && this.#clock.nowMs() < endMs) {
-        await this.#pause();
+        await delay(this.#clock, LOOK_MS);
         const rows = await look();
         if (rows.some((row) => first.some(({ run, number }) => run === row.run && number < row.number)))
           return true;
@@ -129,7 +130,7 @@ export class Claim {
             `${node} does not renew its lease. Waiting until it does, or counts as ended after ${LOST_MS / 1_000} s`,
           );
       }
-      await this.#pause();
+      await delay(this.#clock, LOOK_MS);
       rows = await look();
     }
     return rows.find((row) => !isStill(row));
@@ -164,7 +165,7 @@ export class Claim {
   async held(): Promise<void> {
     const clock = this.#clock;
     const { leaseMs = MIN_GRANT_MS } = this.#session;
-    for (const startMs = clock.nowMs(); this.#phase === 'open'; await this.#pause()) {
+    for (const startMs = clock.nowMs(); this.#phase === 'open'; await delay(clock, LOOK_MS)) {
       const { nowMs, wallMs } = this.#sent;
       if (Math.max(clock.nowMs() - nowMs, clock.wallMs() - wallMs) < leaseMs) return;
       if (clock.nowMs() - startMs > PATIENCE_MS) throw this.#lost(messageOf(this.#lastError ?? 'no answer'));
@@ -175,10 +176,6 @@ export class Claim {
   #lost(why = 'this OS process was paused or cut off for too long'): FencedError {
     const text = `the database no longer keeps hosts away from these states: ${why}. Try again`;
     return new FencedError('', text);
-  }
-
-  #pause(): Promise<void> {
-    return new Promise((resolve) => void this.#clock.setTimeout(resolve, LOOK_MS));
   }
 
   async release(): Promise<void> {
