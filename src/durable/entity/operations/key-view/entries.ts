@@ -17,6 +17,7 @@ import {
 } from '../../../storage/formats/key-order.ts';
 import { OUTBOX, type QueuedRun, queueOf, type StoredSend } from '../../../storage/formats/stored-sends.ts';
 import { isTaskFeed } from '../../../storage/formats/stored-tasks.ts';
+import { isIn } from '../../key/ranges.ts';
 import { tableOfFeed } from '../../state/appended-feed.ts';
 import { RESERVED } from '../../state/rows.ts';
 import { escaped, unescaped } from '../escapes.ts';
@@ -103,7 +104,7 @@ export async function entriesOf(value: Value | undefined, query: EntryQuery): Pr
   const end = apart?.isLast === false ? apart.rows.at(-1)!.key : undefined;
   const events = list.kind === 'feed' ? await latestEvents(value!, list.name, query.after) : [];
   const rows = [...(apart?.rows ?? []), ...events, ...(lists ? inValue(lists, list, id) : [])]
-    .filter(({ key }) => key >= bounds.from && key < bounds.to)
+    .filter(({ key }) => isIn(bounds, key))
     .filter(({ key }) => end === undefined || (reverse ? key >= end : key <= end))
     .sort((one, other) => (one.key < other.key === reverse ? 1 : -1));
   const page = rows.slice(0, PAGE_ENTRIES);

@@ -189,8 +189,8 @@ export class Search {
     return { tasks, total, rerunnable };
   }
 
-  taskCounts(entity: string): Promise<Counted> {
-    return this.#counter.count(entity, (name) => this.definitionOf(name));
+  async taskCounts(entity: string): Promise<Counted> {
+    return await this.#counter.count(this.definitionOf(entity));
   }
 
   /** Returns the last run of each task of a key, with only the steps that are in its head. */

@@ -61,9 +61,9 @@ export class TaskCounter {
     this.#lister = lister;
   }
 
-  async count(entity: string, definitionOf: (entity: string) => Definition): Promise<Counted> {
+  async count({ name: entity, options }: Definition): Promise<Counted> {
     const counts: Counts = { running: 0, waiting: 0, stuck: 0 };
-    if (definitionOf(entity).options.state === undefined) return { counts };
+    if (options.state === undefined) return { counts };
     const { clock } = this.#host.system;
     const counting = this.#countings.getOrInsert(entity, {});
     const { kept } = counting;

@@ -12,15 +12,15 @@
  * - `gets` counts the gets since the run last wrote the row. 2 stands for any more, and means that two
  *   branches may rely on the row.
  */
-import type { Bounds, Ordered } from '../../../storage/formats/key-order.ts';
+import type { Ordered } from '../../../storage/formats/key-order.ts';
 import type { ListingRead, RowRead, TableRead } from '../../../storage/formats/stored-tasks.ts';
+import { isIn } from '../../key/ranges.ts';
 import type { RowChange } from '../../state/table.ts';
 
 /** Beyond these, the oldest are forgotten. Consecutive pages are one listing. */
 const MAX_ROWS = 10_000;
 const MAX_LISTINGS = 1_000;
 
-const covers = ({ from, to }: Bounds, key: Ordered): boolean => key >= from && key < to;
 /** No key has a space. */
 const idOf = (table: string, key: Ordered): string => `${key} ${table}`;
 
@@ -69,7 +69,7 @@ export class RowReads {
     }
     // A new listing has seen the changes of the rows that were only listed.
     for (const [id, row] of this.#rows)
-      if (row.gets === undefined && row.table === read.table && covers(read, row.key)) this.#rows.delete(id);
+      if (row.gets === undefined && row.table === read.table && isIn(read, row.key)) this.#rows.delete(id);
     const last = this.#listings.at(-1);
     const continues = last?.table === read.table && last.to === read.from && last.since === read.since;
     if (continues) this.#listings.splice(-1, 1, { ...read, from: last.from });
@@ -89,7 +89,7 @@ export class RowReads {
 
   /** Returns the read of a row that counts. */
   find(table: string, key: Ordered): TableRead | undefined {
-    const isListed = (listing: ListingRead): boolean => listing.table === table && covers(listing, key);
+    const isListed = (listing: ListingRead): boolean => listing.table === table && isIn(listing, key);
     return this.#rows.get(idOf(table, key)) ?? this.#listings.findLast(isListed);
   }
 
