@@ -94,7 +94,7 @@ it.each([{}, { idempotencyKey: 'k' }])(
     const { browser, started, job, cut } = await servedJob(1, async ({ method }, next) =>
       method === 'run' ? `${await next()} and checked` : next(),
     );
-    const result = browser().job('a', options).run();
+    const result = browser().job('a', options).run(new Date(), Uint8Array.of(1), { left: undefined });
     expect(String(await started(1))).not.toContain('ada');
     cut();
     await started(2);
@@ -166,4 +166,29 @@ it('gives nobody else the result, also with the ticket', async () => {
   for (const live of [browser('eve', withTicket(ticket)), browser('ada', withTicket(ticket.split('.')[0]))])
     await expect(live.job('a').run()).rejects.toThrow('does not accept the ticket');
   expect(await job.starts()).toBe(1);
+});
+
+it.each([
+  ['other arguments', ['guest'], undefined],
+  ['the idempotency key of another call', ['owner'], 'first'],
+])('a ticket does not get around the middleware with %s', async (_, args, idempotencyKey) => {
+  const { browser, started, job } = await servedJob(1, async ({ method, args }, next) =>
+    method === 'run' && args[0] === 'guest' ? `${await next()}`.replace('secret', 'hidden') : next(),
+  );
+  await job.answer('secret');
+  expect(
+    await browser()
+      .job('a', { idempotencyKey })
+      .run(...args),
+  ).toBe(idempotencyKey ? 'secret' : 'hidden');
+  const [, , ticket] = await started(1);
+  const other = { idempotencyKey: idempotencyKey && 'second' };
+  expect(await browser().job('a', other).run('guest')).toBe('hidden');
+  const withTicket = (frame) => {
+    const message = JSON.parse(frame);
+    return message[0] === 'call' ? JSON.stringify(message.with(7, ticket)) : frame;
+  };
+  await expect(browser('ada', withTicket).job('a', other).run('owner')).rejects.toThrow(
+    'does not accept the ticket',
+  );
 });

@@ -6,12 +6,15 @@
  */
 import { awaitRun, FILTERED, type Once, ticketIn } from '../../core/process/index.ts';
 import type { Tuple } from '../../core/term/tuple.ts';
+import { toJson } from '../browser/protocol.ts';
 import { Leaving, Refusal } from './failures.ts';
 import type { CallMessage } from './messages.ts';
 import type { Page } from './page.ts';
 
 /** Without an id, it stands for the idempotency key of the call, whose id would tell the user's id. */
 const RUN = 'run_';
+
+const isOfKey = (position: string): boolean => position === RUN || position === RUN + FILTERED;
 
 export class Runs {
   readonly #page: Page;
@@ -22,17 +25,24 @@ export class Runs {
     this.#page = page;
   }
 
-  #subjectOf([, , actor, key, method]: CallMessage): string {
-    return JSON.stringify([RUN, this.#page.options.userId, actor, key, method]);
+  /**
+   * The signature covers all that the page sends again and the host relies on: the idempotency key that names
+   * the run, and the arguments by which the middleware may decide what the page sees.
+   */
+  #subjectOf([, , actor, key, method, args]: CallMessage, position: string, once: Once | undefined): string {
+    const subject: unknown[] = [RUN, this.#page.options.userId, actor, key, method];
+    if (isOfKey(position)) subject.push(once?.id);
+    if (position.startsWith(RUN + FILTERED)) subject.push(toJson(args));
+    return JSON.stringify(subject);
   }
 
   /** Returns the entity's ticket, if the call only waits for a run. @throws Refusal */
   resumedBy(message: CallMessage, once: Once | undefined): string | undefined {
-    if (!message[7]?.startsWith(RUN)) return undefined;
-    const signed = this.#page.options.tickets.verify(this.#subjectOf(message), message[7]);
-    const rest = signed?.slice(RUN.length);
-    const ticket = rest === '' || rest === FILTERED ? once && rest + once.id : rest;
-    if (ticket !== undefined) return ticket;
+    const ticket = message[7];
+    if (!ticket?.startsWith(RUN)) return undefined;
+    const position = ticket.split('.')[0]!;
+    if (this.#page.options.tickets.verify(this.#subjectOf(message, position, once), ticket) !== undefined)
+      return position.slice(RUN.length) + (isOfKey(position) ? once!.id : '');
     throw new Refusal(
       'ConnectionError',
       'its run goes on, but this server does not accept the ticket for it',
@@ -53,7 +63,7 @@ export class Runs {
     const mark = ticket.startsWith(FILTERED) ? FILTERED : '';
     const position = RUN + (ticket.slice(mark.length) === once?.id ? mark : ticket);
     signal.throwIfAborted();
-    this.#page.send(['started', id, tickets.issue(this.#subjectOf(message), position)]);
+    this.#page.send(['started', id, tickets.issue(this.#subjectOf(message, position, once), position)]);
     if (this.#isLeaving) throw new Leaving();
     let end = (): void => {};
     return new Promise((resolve, reject) => {
