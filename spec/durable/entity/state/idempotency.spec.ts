@@ -177,6 +177,8 @@ class Money {
 it.each([
   ['an instance of a class', new Money(), { cents: 5 }],
   ['a record with one', { sku: 'tea', prices: [new Money()] }, { sku: 'tea', prices: [{ cents: 5 }] }],
+  ['the same one twice', Array(2).fill(new Money()), [{ cents: 5 }, { cents: 5 }]],
+  ['a document', Object.assign(new Money(), { _id: 7, _client: 'secret' }), { cents: 5, _id: 7 }],
 ])('a repeat gets a ReplyError whose data is %s, with the plain fields', async (_, data, kept) => {
   let runs = 0;
   const Shop = entity('shop', { state: {} }, () => ({

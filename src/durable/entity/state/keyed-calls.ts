@@ -24,7 +24,7 @@ import { kindOf } from '../../../core/term/copy.ts';
 import { earlierCallBytes } from '../../storage/earlier/call-hash.ts';
 import type { Receipt } from '../../storage/formats/appended.ts';
 import { StateCodec } from '../../storage/formats/state-codec.ts';
-import { isObject, storable } from '../../storage/formats/storable.ts';
+import { isObject, isPrivate, storable } from '../../storage/formats/storable.ts';
 import type { Holder, Parent, StoredCaller } from '../../storage/formats/stored-sends.ts';
 import type { Life } from '../key/life.ts';
 
@@ -88,18 +88,26 @@ export function resultOf(outcome: Outcome): unknown {
  * Returns what a receipt keeps of the `data` of a `ReplyError`. An instance of a class keeps its plain
  * fields, as in the result of a step: no getters, and no private fields, which may have credentials.
  */
-function plainPartOf(value: unknown, seen = new Set<unknown>(), isInInstance = false): unknown {
+function plainPartOf(value: unknown, done = new Map<object, unknown>(), isInInstance = false): unknown {
   try {
     return storable(value, 'data');
   } catch {
-    if (isInInstance || !isObject(value) || seen.has(value)) return undefined;
+    if (isInInstance || !isObject(value)) return undefined;
   }
-  seen.add(value);
-  if (Array.isArray(value)) return Array.from(value, (one) => plainPartOf(one, seen));
+  if (!done.has(value)) {
+    // An object that contains itself finds this entry, so that part is left out.
+    done.set(value, undefined);
+    done.set(value, plainFieldsOf(value, done));
+  }
+  return done.get(value);
+}
+
+function plainFieldsOf(value: object, done: Map<object, unknown>): object {
+  if (Array.isArray(value)) return Array.from(value, (one) => plainPartOf(one, done));
   const isInstance = kindOf(value) !== 'record';
   const fields = Object.entries(Object.getOwnPropertyDescriptors(value))
-    .filter(([name, { enumerable }]) => enumerable && !(isInstance && name.startsWith('_')))
-    .map(([name, field]) => [name, plainPartOf(field.value, seen, isInstance)]);
+    .filter(([name, { enumerable }]) => enumerable && !(isInstance && isPrivate(name)))
+    .map(([name, field]) => [name, plainPartOf(field.value, done, isInstance)]);
   return Object.fromEntries(fields.filter(([, one]) => one !== undefined));
 }
 

@@ -17,6 +17,9 @@ const codec = new StateCodec();
 
 export const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null;
 
+/** Such a field may have a client's credentials. `_id` is the key of a document in MongoDB. */
+export const isPrivate = (name: string): boolean => name.startsWith('_') && name !== '_id';
+
 /** Atoms, pids and the like cannot change. */
 export const canChange = (term: object): boolean =>
   term instanceof Tuple ||

@@ -13,7 +13,7 @@ import { inspect, types } from 'node:util';
 import { isPlain, show } from '../../../../core/checks.ts';
 import { BeamishError, LimitError, messageOf } from '../../../../core/errors.ts';
 import { copyAgain } from '../../../../core/term/copy.ts';
-import { storable } from '../../../storage/formats/storable.ts';
+import { isPrivate, storable } from '../../../storage/formats/storable.ts';
 import {
   isUnstored,
   labelOf,
@@ -92,9 +92,6 @@ export function resultOfRepeat({ unstored, error }: StepRecord, result: Result):
   const why = short(`its repeat has failed: ${failure}`);
   return { outcome: 'value', value: { ...unstored, why }, isUnstored: true };
 }
-
-/** Such a field may have a client's credentials. `_id` is the key of a document in MongoDB. */
-const isPrivate = (name: string): boolean => name.startsWith('_') && name !== '_id';
 
 /** This calls no getter of the value, because that may consume a stream or make a query. */
 function plainFieldsOf(value: unknown, room: Room): Unstored['fields'] {
