@@ -5,6 +5,7 @@ import { entity, memory, ReplyError } from '../../../../src/index.ts';
 import { runtimeOf } from '../../../../src/node.ts';
 import { naming } from '../../../support/messages.ts';
 import { useCluster } from '../../../support/simulated.ts';
+import { beginByOldRules } from './sagas.ts';
 import { type Any, MINUTE, type Program, SECOND, world } from './world.ts';
 
 const cluster = useCluster({ seed: 1 });
@@ -72,6 +73,21 @@ it('the log says when a removal drops queued runs', async () => {
   await cluster.run(Promise.all([mail.send(), mail.send(), mail.send()]));
   await cluster.run(mail.remove());
   expect(String(cluster.timeline)).toMatch(/"send" of mail\/1 drops 2 queued runs.*\[QUEUED_RUNS_DROPPED\]/);
+});
+
+it('a run of 0.3.0 still removes its key with the queued runs, which the log says', async () => {
+  using _ = beginByOldRules();
+  using w = await world(
+    async ({ sleep, update, self }) => {
+      await sleep('pause', MINUTE);
+      update('forget', () => void self.remove());
+    },
+    { options: { overlap: 'queue' }, nodeOptions: {} },
+  );
+  await w.call('start');
+  await w.call('start');
+  await w.advance(2 * MINUTE);
+  expect(w.lines).toEqual([expect.stringMatching(/drops 1 queued run.*QUEUED_RUNS_DROPPED/)]);
 });
 
 it.each(['queue', 'replace'])(

@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { entity, entityAt, memory } from '../../../../src/index.ts';
 import { SimCluster } from '../../../../src/testing/index.ts';
 import { naming } from '../../../support/messages.ts';
+import { beginByOldRules } from './sagas.ts';
 import { type Any, DAY, MINUTE, type Program, SECOND, world } from './world.ts';
 
 describe('a cancelled run', () => {
@@ -206,6 +207,11 @@ describe('a start with the arguments of an open run that will not do the work', 
   it('makes that run stuck if its last update makes it', async () => {
     const error = expect.stringMatching(naming('"next"', "overlap: 'queue'"));
     expect(await runOf(renews)).toMatchObject({ status: 'stuck', error });
+  });
+
+  it('is skipped there in a run of 0.3.0', async () => {
+    using _ = beginByOldRules();
+    expect((await runOf(renews)).status).toBe('done');
   });
 
   it("is skipped there with overlap: 'skip', and in an earlier update", async () => {

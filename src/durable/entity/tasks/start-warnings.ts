@@ -69,8 +69,12 @@ export function refuseRemovedStarts(life: Life, changes: TaskChanges): void {
     );
 }
 
-/** For a run that removes its key. Its body cannot know that further runs have been accepted meanwhile. */
-export function refuseRemovedQueue({ name, queued, owner }: Task): never {
+/**
+ * For a run that removes its key. Its body cannot know that further runs have been accepted meanwhile. A run
+ * without `rules` drops them.
+ */
+export function refuseRemovedQueue({ name, queued, owner, run }: Task): void {
+  if (run!.head.rules === undefined) return;
   throw new TypeError(
     `a run of the task "${name}" cannot remove ${owner.parts.fullKey}, because that would drop ${queued} queued ${queued === 1 ? 'run' : 'runs'}. Call self.alarm({ in: 0 }) instead, and self.remove() in its handler if the task's status is 'done'`,
   );

@@ -197,7 +197,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     this.updates.endTurn();
     if (this.end === undefined && this.waits.size === 0 && !this.canGoOn) this.fail(FOREIGN_AWAIT);
     // After an earlier update, the run itself may still do the work of the skipped start.
-    const skipped = this.end && this.updates.skippedStartIn;
+    const skipped = this.end && this.#run.head.rules && this.updates.skippedStartIn;
     if (skipped !== undefined && skipped === this.replay.begun.at(-1)?.step)
       this.fail(`its last update, "${labelOf(skipped)}", ${SKIPS_SUCCESSOR}`, labelOf(skipped));
     if (!this.isOver) return;
