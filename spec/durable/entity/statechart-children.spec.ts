@@ -11,6 +11,7 @@ import {
   sendTo,
   setup,
   spawnChild,
+  stopChild,
 } from 'xstate';
 import { actorRef, entity, memory, type Storage, statechart } from '../../../src/index.ts';
 import { naming } from '../../support/messages.ts';
@@ -156,6 +157,24 @@ describe('a restored statechart', () => {
     await run(game, storage, join('new'));
     const names = [...old, 'new'];
     expect(await run(game, storage, ...names.map(poke))).toMatchObject({ got: names });
+  });
+
+  const working = (config: object, actors: object = { worker: fromCallback(() => {}) }) =>
+    setup({ actors: actors as never }).createMachine({ context: { loaded: true }, ...config } as never);
+  const invoke = { id: 'main', src: 'worker' };
+  const spawning = (...first: unknown[]) => ({
+    on: { go: { actions: [...first, spawnChild('worker', { id: 'spare' })] } },
+  });
+  const replacing = working({ invoke, ...spawning(stopChild('main')) });
+
+  it.each([
+    ['it has replaced an invoked child by a spawned one', replacing, replacing],
+    ['a deploy invokes logic that it has spawned', working(spawning()), working({ invoke, ...spawning() })],
+    ['a deploy removes an invoke with an id, and its logic', working({ invoke }), working({}, {})],
+  ])('loads if %s', async (_title, before, after) => {
+    const storage = memory();
+    await run(before, storage, { type: 'go' });
+    expect(await run(after, storage)).toEqual({ loaded: true });
   });
 
   it('refuses to load without the logic of a child, and keeps that child', async () => {

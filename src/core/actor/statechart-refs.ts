@@ -10,6 +10,7 @@ import { isMap, isSet } from '../term/built-ins.ts';
 import { ProcessRef } from './actor-ref.ts';
 import type { SavedAfter } from './statechart-after.ts';
 import { isActorRef, replaceInside } from './statechart-snapshot.ts';
+import { activeStates } from './statechart-states.ts';
 
 /** The ids of an actor and of the actors around it. Empty for the machine itself. */
 export type ActorPath = readonly string[];
@@ -20,8 +21,15 @@ export type Persisted = Snapshot<unknown> & {
   readonly historyValue?: Readonly<Record<string, readonly { readonly id: string }[]>>;
   readonly after?: readonly SavedAfter[];
   readonly context?: unknown;
-  readonly children?: Readonly<Record<string, { readonly src: string; readonly snapshot: Persisted }>>;
+  readonly children?: Readonly<Record<string, SavedChild>>;
 };
+
+interface SavedChild {
+  readonly src: string;
+  readonly snapshot: Persisted;
+  /** XState saves an invoked child like a spawned one. Before format 8, no child has this field. */
+  readonly isInvoked?: true;
+}
 
 /** Stands for a reference until its actor exists. XState does not look at it. */
 class SavedRef {
@@ -74,9 +82,11 @@ function withPaths(
   paths: ReadonlyMap<AnyActorRef, ActorPath>,
   aftersOf: (machine: AnyActorRef) => readonly SavedAfter[],
 ): Persisted {
-  const { machine, context, historyValue } = actor.getSnapshot() as Partial<AnyMachineSnapshot>;
+  const { machine, value, context, historyValue } = actor.getSnapshot() as Partial<AnyMachineSnapshot>;
   // XState has already replaced the references in the context of a machine.
   const state = machine === undefined ? own : { ...own, context, historyValue: historyIds(historyValue) };
+  const hasChildren = machine !== undefined && Object.keys(children ?? {}).length > 0;
+  const invokes = hasChildren ? activeStates(machine.root, value!).flatMap(({ invoke }) => invoke) : [];
   return {
     ...withoutActors(state, paths),
     ...(machine !== undefined && { after: aftersOf(actor) }),
@@ -84,7 +94,8 @@ function withPaths(
       children: Object.fromEntries(
         Object.entries(children).map(([id, child]) => {
           const snapshot = withPaths(childrenOf(actor)![id]!, child.snapshot, paths, aftersOf);
-          return [id, { ...child, snapshot }];
+          const isInvoked = invokes.some((one) => one.id === id && one.src === child.src);
+          return [id, { ...child, snapshot, ...(isInvoked && { isInvoked }) }];
         }),
       ),
     }),

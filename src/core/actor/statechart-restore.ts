@@ -17,8 +17,6 @@ const INLINE = 'xstate.invoke.';
 
 /** The id that XState gives to an `invoke` without one: its index, and the id of its state. */
 const POSITION = /^(\d+)\.(.*)$/s;
-/** The id that XState gives to a spawned child without one. */
-const SPAWNED = /^x:\d/;
 
 const UPGRADE = "Raise the entity's `version`, and let `upgrade`";
 
@@ -177,6 +175,7 @@ interface OtherChild {
   readonly id: string;
   readonly src: string;
   readonly hasLogic: boolean;
+  readonly wasInvoked: boolean;
 }
 
 function fitChildren(machine: AnyStateMachine, saved: Persisted, place: Place): Children {
@@ -198,8 +197,9 @@ function fitChildren(machine: AnyStateMachine, saved: Persisted, place: Place): 
       (isInline
         ? invokesOf(allStates(machine.root), machine).find(({ src }) => src === child.src)?.logic
         : machine.implementations.actors[child.src]);
+    const wasInvoked = child.isInvoked ?? (isInline || POSITION.test(id));
     if (!isCurrent && next === undefined && child.snapshot.status === 'active')
-      others.push({ id, src: child.src, hasLogic: logic !== undefined });
+      others.push({ id, src: child.src, hasLogic: logic !== undefined, wasInvoked });
     if (logic === undefined) continue;
     if (next !== undefined) {
       free.delete(next);
@@ -225,16 +225,19 @@ function fitChildren(machine: AnyStateMachine, saved: Persisted, place: Place): 
  * @param idle - the invokes of the active states that have no child
  * @throws Error if the child would be lost, or if a state might wait for ever for its result
  */
-function checkChild({ id, src, hasLogic }: OtherChild, idle: readonly Invoke[], place: Place): void {
+function checkChild(
+  { id, src, hasLogic, wasInvoked }: OtherChild,
+  idle: readonly Invoke[],
+  place: Place,
+): void {
   const remove = `${UPGRADE} delete it from ${field(place, 'children')}`;
-  const wasInvoked = src.startsWith(INLINE) || POSITION.test(id);
   if (!hasLogic && !wasInvoked)
     throw fail(
       place,
       `the child actor "${id}" needs the logic "${src}". Add that to setup({ actors }) again. ${remove} if it is not needed`,
     );
   const heir = hasLogic ? idle.find((one) => one.src === src) : idle[0];
-  if (heir === undefined || (hasLogic && SPAWNED.test(id))) return;
+  if (heir === undefined || !wasInvoked) return;
   throw fail(
     place,
     `no invoke continues the child actor "${id}", and an invoke of the state ${stateName(heir.state.path)} has no child. ${remove}, or give it the key "${heir.id}" and the src "${heir.src}"`,
