@@ -239,6 +239,20 @@ describe('in a cluster', () => {
     expect([busy.missed, idle.missed]).toEqual([2, 1]);
   });
 
+  it('a loop that has begun during a partition learns of the loss when the peer is back', async () => {
+    const { cluster, a, b } = await pair();
+    await cluster.advance(1_000);
+    cluster.partition([a.name], [b.name]);
+    await cluster.advance(90_000);
+    const late = a.subscribe(news);
+    read(late);
+    b.publish(news, 'lost');
+    cluster.heal();
+    await cluster.until(converged, { withinMs: 60_000 });
+    await cluster.advance(1_000);
+    expect(late.missed).toBe(1);
+  });
+
   it('a peer that is back has the subscribers before a loop last starts afresh', async () => {
     const { cluster, a, b } = await pair();
     const counts = a.subscribe(topic<number>('counts'));

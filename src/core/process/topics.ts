@@ -50,8 +50,8 @@ export interface Subscription<T> extends AsyncIterableIterator<T>, Disposable {
   /**
    * How many values were dropped, for example because the loop was too slow. It also grows by one when values
    * may have been lost: if a caller's loop resumes, and if this node loses its connection to another one,
-   * unless that one has stopped. If the loop goes on meanwhile, it grows again when that node is back. The
-   * count also works after `filter()` and `map()`, and on the stream that a caller or a browser reads.
+   * unless that one has stopped. If the loop begins or goes on meanwhile, it grows when that node is back.
+   * The count also works after `filter()` and `map()`, and on the stream that a caller or a browser reads.
    *
    * Values are also dropped if the publisher is 48 MiB ahead of a connection, so await `drained()`. While 32
    * MiB wait for a pool's blocked worker, the newest values are dropped. A node that stops drops the unread
@@ -128,8 +128,8 @@ export class Subscriber<T> extends Selectable<T> implements Subscription<T>, Bac
   #stream: Producer | undefined;
   #toldMissed = 0;
   #isRead = false;
-  /** Whether the loop has taken a value since `missed` last grew, and so may have started afresh. */
-  #hasGoneOn = false;
+  /** Whether the loop may have started afresh since `missed` last grew: it is new, or has taken a value. */
+  #hasGoneOn = true;
 
   constructor(system: ProcessSystem, caller: Caller, to: Topic<T>, options: SubscribeOptions = {}) {
     const { keep, signal } = checkOptions('', options, ['keep', 'signal']);
