@@ -241,7 +241,6 @@ describe('disconnect', () => {
         await sleep(100);
         expect(clients.map(({ end }) => end)).toEqual([1013, 1013, 1013, undefined]);
         expect(feeds.map((got) => got())).toEqual([[], [], [], ['secret']]);
-        expect(lines(world, /disconnect\(\)/)).toEqual([]);
         for (const wrong of [undefined, null, true, '', 1n])
           await expect(servings.a!.disconnect(wrong)).rejects.toThrow('user: expected what authorize');
       },
@@ -258,13 +257,68 @@ describe('disconnect', () => {
         void world.nodes.b!.stop({ drain: 60_000 });
         world.cluster.pause('jobs@jobs.sim');
         await sleep(100);
-        await world.servings.a!.disconnect('ben');
+        await expect(world.servings.a!.disconnect('ben')).rejects.toMatchObject({
+          code: 'ConnectionError',
+          message: expect.stringContaining('no confirmation from jobs@jobs.sim, so'),
+        });
         expect(client.end).toBe(1013);
-        expect(lines(world, /disconnect\(\)/)).toEqual([
-          expect.stringMatching(/at jobs@jobs.sim \(no answer\) \[BROWSER_DISCONNECT_INCOMPLETE\]$/),
-        ]);
       },
       ['a', 'b', 'jobs'],
+    ));
+
+  it('waits until a broken connection is repaired', () =>
+    play(
+      {},
+      async ({ cluster, servings }) => {
+        const client = await raw('ben', { host: 'b' });
+        cluster.reset('a@a.sim', 'b@b.sim');
+        await servings.a!.disconnect('ben');
+        await sleep(100);
+        expect(client.end).toBe(1013);
+      },
+      ['a', 'b'],
+    ));
+
+  it('rejects while a node that may still run has no connection', () =>
+    play(
+      {},
+      async ({ cluster, servings }) => {
+        const client = await raw('ben', { host: 'b' });
+        cluster.reset('a@a.sim', 'b@b.sim');
+        cluster.partition('a@a.sim', 'b@b.sim');
+        await sleep(1_000);
+        await expect(servings.a!.disconnect('ben')).rejects.toThrow('no confirmation from b@b.sim');
+        cluster.heal();
+        await sleep(10_000);
+        await servings.a!.disconnect('ben');
+        await sleep(100);
+        expect(client.end).toBe(1013);
+      },
+      ['a', 'b'],
+    ));
+
+  it('needs no confirmation from a node that stops or is killed', () =>
+    play(
+      {},
+      async ({ cluster, nodes, servings }) => {
+        cluster.link('a@a.sim', 'b@b.sim', { latencyMs: 500 });
+        const disconnected = servings.a!.disconnect('ben');
+        void nodes.b!.stop();
+        cluster.crash('jobs@jobs.sim', { silently: false });
+        await expect(disconnected).resolves.toBeUndefined();
+      },
+      ['a', 'b', 'jobs'],
+    ));
+
+  it('does not undo node.disconnect()', () =>
+    play(
+      {},
+      async ({ nodes, servings }) => {
+        nodes.a!.disconnect('b@b.sim');
+        await servings.a!.disconnect('ben');
+        expect(nodes.a!.nodes()).toEqual([]);
+      },
+      ['a', 'b'],
     ));
 
   it('also stops a connection whose authorize has begun before', () =>

@@ -46,15 +46,16 @@ export interface Serving extends Disposable {
   /** How many clients are connected. */
   readonly pages: number;
   /**
-   * Closes the connections of a user on this node and on all nodes that it is connected to, also those whose
-   * `authorize` still runs, and cancels their calls. The clients connect again, and pass `authorize` and
-   * `allow` anew. So change the user's rights first.
+   * Closes the connections of a user on all nodes, also those whose `authorize` still runs, and cancels
+   * their calls. The clients connect again, and pass `authorize` and `allow` anew. So change the user's
+   * rights first.
    *
-   * Resolves when each node has done so, or after 5 seconds. A node that is lost may keep its connections.
-   * Call this method again when that node is back.
+   * Resolves when each node has done so, or has ended. A node that has been lost for `netTickTime` has left
+   * the cluster, and is not asked.
    *
    * @param user - what `authorize` has returned, or its `id`
    * @throws OptionsError if that is no user
+   * @throws ConnectionError if a node has not confirmed within 5 seconds. Call this method again.
    */
   disconnect(user: unknown): Promise<void>;
   /** Closes all connections, and takes no new ones. `node.stop()` does this too. The HTTP server goes on. */
@@ -119,6 +120,7 @@ export function serve<const Actors extends ServedActors, User = unknown>(
  * Does what `disconnect()` of a `Serving` does, on a node that need not call `serve()` itself.
  * @param user - what `authorize` has returned, or its `id`
  * @throws OptionsError if that is no user
+ * @throws ConnectionError if a node has not confirmed within 5 seconds. Call this function again.
  */
 export async function disconnect(node: Node, user: unknown): Promise<void> {
   await disconnectUser(checkNode(node), user);

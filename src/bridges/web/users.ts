@@ -1,6 +1,7 @@
 /** Which users count as the same, what each has on this node, and how to disconnect one on all nodes. */
 import { hash } from 'node:crypto';
 import { isPlain, show, wrongOption } from '../../core/checks.ts';
+import { ConnectionError } from '../../core/errors.ts';
 import { At } from '../../core/process/index.ts';
 import { atom } from '../../core/term/atom.ts';
 import type { Runtime } from '../../runtime.ts';
@@ -9,6 +10,7 @@ import type { Page } from './page.ts';
 
 /** How long `disconnect` waits for another node. */
 const CONFIRM_MS = 5_000;
+const RETRY_MS = 100;
 const BURST_MS = 1_000;
 /** Sums of fractions of a second are not exact. */
 const ROUNDING_MS = 1e-4;
@@ -61,30 +63,45 @@ export class Usage {
   }
 }
 
-/**
- * Asks the process `beamish` of each node, which also answers while its node drains. A node that was silent
- * still gets the request if its connection recovers.
- */
+/** Asks the connected nodes, and those whose connection has broken while they may still run. */
 export async function disconnectUser(runtime: Runtime, user: unknown): Promise<void> {
   const identity = identityOf(checkUser(user));
   runtime.disconnectUser(identity);
-  const { processes, connections, logger } = runtime;
-  const ask = async (node: string): Promise<string[]> => {
-    try {
-      const to = new At(node, atom('beamish'));
-      await processes.ask(processes.outside, to, 'disconnectUser', [identity], { timeout: CONFIRM_MS });
-      return [];
-    } catch {
-      return [node];
-    }
-  };
-  const peers = [...connections.all()].filter(({ isBeamish }) => isBeamish);
-  const failed = (await Promise.all(peers.map(({ peerName }) => ask(peerName)))).flat();
+  const watch = runtime.peerWatch!;
+  const connected = [...runtime.connections.all()].filter(({ isBeamish }) => isBeamish);
+  const watched = watch.peers.filter((node) => !watch.hasParted(node));
+  const nodes = [...new Set([...connected.map(({ peerName }) => peerName), ...watched])];
+  const confirmed = await Promise.all(nodes.map((node) => disconnectAt(runtime, node, identity)));
+  const failed = nodes.filter((_node, at) => !confirmed[at]);
   if (failed.length > 0)
-    logger.report(
-      'BROWSER_DISCONNECT_INCOMPLETE',
-      `disconnect(): the user may still have connections at ${failed.join(', ')} (no answer)`,
+    throw new ConnectionError(
+      `disconnect() has got no confirmation from ${failed.join(', ')}, so the user may still have connections there. Call disconnect() again until it resolves`,
     );
+}
+
+/**
+ * Asks the process `beamish` of a node, which also answers during a drain. Returns whether the node has
+ * confirmed or ended. A node that was silent still gets the request if its connection recovers.
+ */
+async function disconnectAt(runtime: Runtime, node: string, identity: string): Promise<boolean> {
+  const { processes } = runtime;
+  const { clock } = runtime.env;
+  const watch = runtime.peerWatch!;
+  const wasWatched = watch.isWatched(node);
+  const to = new At(node, atom('beamish'));
+  const untilMs = clock.nowMs() + CONFIRM_MS;
+  for (let timeout = CONFIRM_MS; timeout > 0; timeout = Math.floor(untilMs - clock.nowMs())) {
+    try {
+      await processes.ask(processes.outside, to, 'disconnectUser', [identity], { timeout });
+      return true;
+    } catch {
+      // Meanwhile, the watch repairs the connection, or learns that the node has ended.
+      await new Promise<void>((resolve) => clock.setTimeout(resolve, RETRY_MS));
+    }
+    if (!wasWatched || watch.hasParted(node)) return false;
+    if (!watch.isWatched(node)) return true;
+  }
+  return false;
 }
 
 /** Returns the user as `authorize` would have stored it. */

@@ -59,11 +59,6 @@ export const NODE_WARNINGS = {
    */
   BROWSER_CALL_WITHOUT_HOST: ['warn', 'node', 'always'],
   /**
-   * `disconnect()` got no confirmation from some nodes, so the user may still have open connections there.
-   * Check that those nodes respond, and call `disconnect()` again.
-   */
-  BROWSER_DISCONNECT_INCOMPLETE: ['warn', 'node', 'minute'],
-  /**
    * A browser has called a method that `serve()` lists, but that the actor does not have. Correct the name in
    * `methods`. During a rolling deploy, the actor may also run on a node that does not have the method yet.
    */
