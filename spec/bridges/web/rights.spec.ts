@@ -241,7 +241,7 @@ describe('disconnect', () => {
         await sleep(100);
         expect(clients.map(({ end }) => end)).toEqual([1013, 1013, 1013, undefined]);
         expect(feeds.map((got) => got())).toEqual([[], [], [], ['secret']]);
-        for (const wrong of [undefined, null, true, '', 1n])
+        for (const wrong of [undefined, null, true, '', 1n, Number.NaN, { id: undefined }, { id: null }])
           await expect(servings.a!.disconnect(wrong)).rejects.toThrow('user: expected what authorize');
       },
       ['a', 'b', 'jobs'],

@@ -9,6 +9,7 @@ import { CLOSE } from '../browser/protocol.ts';
 import { BAD_CREDENTIALS, credentialsOf, withoutSecrets } from './credentials.ts';
 import type { PageLog } from './log.ts';
 import { normalOrigin, type Settings } from './options.ts';
+import { isNobody } from './users.ts';
 
 /** How long `authorize`, the schemas of a call, and `allow` may take. */
 const HOOK_MS = 10_000;
@@ -19,9 +20,6 @@ const isDeeper = (value: unknown, levels: number): boolean =>
   typeof value === 'object' &&
   value !== null &&
   (levels === 0 || Object.values(value).some((part) => isDeeper(part, levels - 1)));
-
-const isNobody = (user: unknown): boolean =>
-  user === undefined || user === null || user === false || user === '' || Number.isNaN(user);
 
 /** A page cannot read the status of a refused request, but it gets the code and the reason of a close. */
 interface Closing {
@@ -92,7 +90,7 @@ export async function admit(
     log.write({ code: 'AUTHORIZE_FAILED', topic: 'failures of authorize', text });
     return { code: CLOSE.later, reason: 'the server cannot check the login now. Its log says why' };
   }
-  if (isNobody(user) || (typeof user === 'object' && 'id' in user! && isNobody(user.id))) {
+  if (isNobody(user)) {
     log.refused('authorize', 'authorize has returned no user');
     return REFUSED;
   }

@@ -18,6 +18,13 @@ const ROUNDING_MS = 1e-4;
 /** What tells a user from others: its `id`, or else the whole value. */
 export const idOf = (user: unknown): unknown => (user as { readonly id?: unknown } | undefined)?.id ?? user;
 
+const isBlank = (value: unknown): boolean =>
+  value === undefined || value === null || value === false || value === '' || Number.isNaN(value);
+
+/** Whether `authorize` refuses a browser by returning this value. */
+export const isNobody = (user: unknown): boolean =>
+  isBlank(user) || (typeof user === 'object' && 'id' in user! && isBlank(user.id));
+
 const sorted = (_name: string, value: unknown): unknown =>
   isPlain(value) ? Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1))) : value;
 
@@ -107,7 +114,7 @@ async function disconnectAt(runtime: Runtime, node: string, identity: string): P
 /** Returns the user as `authorize` would have stored it. */
 function checkUser(user: unknown): unknown {
   try {
-    if (user !== null && user !== '' && typeof user !== 'boolean') return JSON.parse(JSON.stringify(user));
+    if (!isNobody(user) && user !== true) return JSON.parse(JSON.stringify(user));
   } catch {
     // It is no JSON value.
   }
