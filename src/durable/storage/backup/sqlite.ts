@@ -7,20 +7,13 @@ import { accessSync, constants } from 'node:fs';
 import type { DatabaseSync } from 'node:sqlite';
 import { setImmediate } from 'node:timers/promises';
 import { Worker } from 'node:worker_threads';
-import {
-  checkedState,
-  damagedKey,
-  HEAD_COLUMNS,
-  type HeadRow,
-  unsealed,
-} from '../backends/sqlite/checksums.ts';
+import { checkedState, HEAD_COLUMNS, type HeadRow, unsealed } from '../backends/sqlite/checksums.ts';
 import { isLocked } from '../backends/sqlite/errors.ts';
 import { COLUMNS, checkTables, hasLog, load, USER_TABLES } from '../backends/sqlite/file.ts';
 import { fromText } from '../backends/sqlite/key-text.ts';
 import { COPY, MIRRORS, TRASH } from '../backends/sqlite/rewrite-names.ts';
 import { exists } from '../backends/sqlite/sql.ts';
-import { DamagedError } from '../contract/reader.ts';
-import { damagedRow } from '../contract/rows.ts';
+import { damagedKey, damagedRow } from '../contract/reader.ts';
 
 /** A reader waits only while another connection recovers or closes the database. */
 const BUSY_MS = 10_000;
@@ -121,7 +114,7 @@ async function checkValues(copy: DatabaseSync, file: string): Promise<void> {
         else unsealed(row.bytes, row.rowKey as string | undefined);
       } catch (cause) {
         const key = fromText(row.key);
-        if (table === 'entity_rows') throw new DamagedError(damagedRow(key, file, cause), { cause });
+        if (table === 'entity_rows') throw damagedRow(key, file, cause);
         throw damagedKey(key, file, cause, 'a value');
       }
       if (performance.now() - pausedMs < TURN_MS) continue;

@@ -6,7 +6,7 @@
  * lacks, they take a `snapshot`, and read counts and pages from it.
  */
 import { recognise } from '../../../core/copies.ts';
-import { OptionsError } from '../../../core/errors.ts';
+import { LimitError, messageOf, OptionsError } from '../../../core/errors.ts';
 import type { Appended, Head, Receipt, StoredEvent } from '../formats/appended.ts';
 import type { Storage } from '../index.ts';
 import type { RowPage, RowRange } from './rows.ts';
@@ -17,9 +17,32 @@ import type { TermIndex } from './term-index.ts';
  * search skips such a key, and `openFieldRecord` deletes such a record.
  */
 export class DamagedError extends Error {
-  /** Set if the message names `beamish states put --repair`, so that the command need not add it. */
+  /** Set if the command must not add `beamish states put --repair`: the message has it, or better advice. */
   declare namesRepair?: true;
 }
+
+const advising = (message: string, cause: unknown): DamagedError =>
+  Object.assign(new DamagedError(message, { cause }), { namesRepair: true } as const);
+
+/** Returns the error for a value that has not fit into the heap. The value may well be sound. */
+export const ifTooLarge = (what: string, cause: unknown): DamagedError | undefined =>
+  cause instanceof LimitError && cause.limit === 'max-old-space-size'
+    ? advising(`${what} does not fit into the heap. Raise --max-old-space-size`, cause)
+    : undefined;
+
+export const damagedKey = (key: string, place: string, cause: unknown, part = 'the state'): DamagedError =>
+  ifTooLarge(`${part} of ${key} in ${place}`, cause) ??
+  advising(
+    `${part} of ${key} in ${place} cannot be read: ${messageOf(cause)}. Restore a backup, replace the key with "beamish states put --repair", or remove it with "beamish states remove"`,
+    cause,
+  );
+
+export const damagedRow = (key: string, place: string, cause: unknown): DamagedError =>
+  ifTooLarge(`a row of ${key} in ${place}`, cause) ??
+  new DamagedError(
+    `a row of ${key} in ${place} cannot be read: ${messageOf(cause)}. Restore a backup, or set or delete that row`,
+    { cause },
+  );
 
 /** The file, folder or schema of a storage does not exist yet. Its first write creates it. */
 export class MissingStorageError extends OptionsError {

@@ -5,7 +5,6 @@
  * a wrapper, the rows are the field `rows` of the value.
  */
 
-import { messageOf } from '../../../core/errors.ts';
 import { type Appended, tablesApart } from '../formats/appended.ts';
 import { ALL, type Bounds, beyond, type Ordered } from '../formats/key-order.ts';
 import type { StoredRow } from '../formats/stored-rows.ts';
@@ -52,6 +51,3 @@ export async function withAllRows(
 
 export const missingTable = (key: string, place: string): string =>
   `a table of ${key} is missing in ${place}. Restore all tables of the database from one backup, or clear() this one`;
-
-export const damagedRow = (key: string, place: string, cause: unknown): string =>
-  `a row of ${key} in ${place} cannot be read: ${messageOf(cause)}. Restore a backup, or set or delete that row`;

@@ -14,7 +14,7 @@
 
 import { createHash, randomBytes } from 'node:crypto';
 import { open } from 'node:fs/promises';
-import { DamagedError } from '../../contract/reader.ts';
+import { DamagedError, ifTooLarge } from '../../contract/reader.ts';
 import { detailsIn, isOfAbsentKey } from '../../formats/journal.ts';
 import type { SaveDetails } from '../../index.ts';
 import { isCode } from './disk.ts';
@@ -130,7 +130,9 @@ export class DamagedFileError extends DamagedError {
 }
 
 export function damaged(file: string, why: string, cause?: unknown): Error {
-  return new DamagedFileError(`${file} is damaged: ${why}`, cause);
+  return (
+    ifTooLarge(`the state in ${file}`, cause) ?? new DamagedFileError(`${file} is damaged: ${why}`, cause)
+  );
 }
 
 function hashOf(rest: string, state: Uint8Array): string {

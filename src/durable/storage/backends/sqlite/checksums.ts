@@ -11,8 +11,7 @@
  * all values too.
  */
 import { crc32 } from 'node:zlib';
-import { messageOf } from '../../../../core/errors.ts';
-import { DamagedError } from '../../contract/reader.ts';
+import { damagedKey } from '../../contract/reader.ts';
 import type { StateCodec } from '../../formats/state-codec.ts';
 import { fromText } from './key-text.ts';
 
@@ -61,15 +60,6 @@ export function decodeHead(codec: StateCodec, text: string, row: HeadRow | undef
     throw damagedKey(fromText(text), file, cause);
   }
 }
-
-export const damagedKey = (key: string, file: string, cause: unknown, part = 'the state'): DamagedError =>
-  Object.assign(
-    new DamagedError(
-      `${part} of ${key} in ${file} cannot be read: ${messageOf(cause)}. Restore a backup, replace the key with "beamish states put --repair", or remove it with "beamish states remove"`,
-      { cause },
-    ),
-    { namesRepair: true } as const,
-  );
 
 /** @param rowKey - only for a row of a table */
 export function sealed(bytes: Uint8Array, rowKey = ''): Buffer {

@@ -1,9 +1,9 @@
 /** Reads the events and receipts of one key by page, for `inspection.ts`. */
 
-import { ENTRIES_PER_PAGE, type ListReads, PAGE_BYTES } from '../../contract/reader.ts';
+import { damagedKey, ENTRIES_PER_PAGE, type ListReads, PAGE_BYTES } from '../../contract/reader.ts';
 import type { Head, Receipt, StoredEvent } from '../../formats/appended.ts';
 import type { StateCodec } from '../../formats/state-codec.ts';
-import { damagedKey, unsealed } from './checksums.ts';
+import { unsealed } from './checksums.ts';
 import { toText } from './key-text.ts';
 import type { Row } from './reader.ts';
 

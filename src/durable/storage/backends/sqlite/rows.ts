@@ -5,8 +5,8 @@
  */
 
 import type { DatabaseSync, SQLInputValue } from 'node:sqlite';
-import { DamagedError } from '../../contract/reader.ts';
-import { damagedRow, missingTable, type RowPage, type RowRange } from '../../contract/rows.ts';
+import { DamagedError, damagedRow } from '../../contract/reader.ts';
+import { missingTable, type RowPage, type RowRange } from '../../contract/rows.ts';
 import type { StateCodec } from '../../formats/state-codec.ts';
 import { isDeletion, type StoredRow } from '../../formats/stored-rows.ts';
 import { sealed, unsealed } from './checksums.ts';
@@ -136,7 +136,7 @@ export function pageOf(
     const rows = found.map((row) => ({ key: row.key, value: codec.decode(unsealed(row.value, row.key)) }));
     return { rows, isLast: rows.length < limit };
   } catch (cause) {
-    throw new DamagedError(damagedRow(key, file, cause), { cause });
+    throw damagedRow(key, file, cause);
   }
 }
 

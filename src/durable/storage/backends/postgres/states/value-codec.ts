@@ -2,9 +2,8 @@
  * Turns the value of a key into the bytes of its rows, and back. It knows no tokens and sends nothing.
  * Events, receipts and table rows travel in Base64. A value that cannot be decoded gives a `DamagedError`.
  */
-import { messageOf } from '../../../../../core/errors.ts';
-import { DamagedError } from '../../../contract/reader.ts';
-import { damagedRow, missingTable, type RowPage } from '../../../contract/rows.ts';
+import { DamagedError, damagedKey, damagedRow } from '../../../contract/reader.ts';
+import { missingTable, type RowPage } from '../../../contract/rows.ts';
 import { type Appended, headOf, isAppended, type StoredEvent } from '../../../formats/appended.ts';
 import { StateCodec } from '../../../formats/state-codec.ts';
 import {
@@ -46,13 +45,7 @@ export class ValueCodec {
         .sort((one, other) => one.untilMs - other.untilMs);
       return { head, value: { ...value, events, receipts } };
     } catch (cause) {
-      throw Object.assign(
-        new DamagedError(
-          `the state of ${key} in ${this.#place} cannot be read: ${messageOf(cause)}. Restore a backup, or replace it with "npx beamish states put --repair"`,
-          { cause },
-        ),
-        { namesRepair: true } as const,
-      );
+      throw damagedKey(key, this.#place, cause);
     }
   }
 
@@ -65,7 +58,7 @@ export class ValueCodec {
       });
       return { rows: Array.from({ length: list.length / 2 }, rowAt), isLast };
     } catch (cause) {
-      throw new DamagedError(damagedRow(key, this.#place, cause), { cause });
+      throw damagedRow(key, this.#place, cause);
     }
   }
 

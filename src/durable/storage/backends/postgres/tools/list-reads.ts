@@ -1,6 +1,5 @@
 /** Reads the events and receipts of one key by page, for `inspect.ts`. It needs no migration. */
-import { messageOf } from '../../../../../core/errors.ts';
-import { DamagedError, type ListReads, PAGE_BYTES } from '../../../contract/reader.ts';
+import { damagedKey, type ListReads, PAGE_BYTES } from '../../../contract/reader.ts';
 import type { StoredEvent } from '../../../formats/appended.ts';
 import { StateCodec } from '../../../formats/state-codec.ts';
 import type { Database, Query } from '../connection/database.ts';
@@ -26,10 +25,7 @@ export function listReads(
     try {
       return codec.decode(Buffer.from(base64, 'base64')) as T;
     } catch (cause) {
-      throw new DamagedError(
-        `an event or reply of ${key} in ${place} cannot be read: ${messageOf(cause)}. Restore a backup`,
-        { cause },
-      );
+      throw damagedKey(key, place, cause, 'an event or reply');
     }
   };
   /** @param sql - gets the id, the `last` of the previous page, and `value` */
