@@ -291,14 +291,16 @@ describe('a flipped bit in SQLite', () => {
     },
   );
 
-  it('keeps its key out of a search, and out of the reach of a write', async () => {
+  it('fails a query that may need its key, and keeps that key out of the reach of a write', async () => {
     const { root } = await damaged('a state');
     await expect(states(local(root)).put('customer/ada', {})).rejects.toThrow('checksum');
     await states(local(root)).reindex('customer');
     const { node, ada } = await customersOn(local(root));
     await expect(ada.set('')).rejects.toThrow('checksum');
-    expect(await node.entityKeys(Customer, { where: { address: '` state' } })).toEqual([]);
-    expect(await node.entityKeys(Customer, { where: { address: 'Baker Street' } })).toEqual(['ben']);
+    for (const address of ['` state', 'Baker Street'])
+      await expect(node.entityKeys(Customer, { where: { address } })).rejects.toThrow(
+        /stopped at customer\/ada.*checksum/,
+      );
     await node.stop();
     expect(filesWith(root, '` state')).toHaveLength(1);
   });
