@@ -34,6 +34,14 @@ const Shop = entity('shop', { state: { orders: [] } }, (self) => {
       self.state.orders.push(nameOf(self.context));
       return self.latest((state) => state.orders.join());
     },
+    joinOnce() {
+      self.state.orders[0] = nameOf(self.context);
+      return self.latest((state) => state.orders.join());
+    },
+    visit() {
+      self.state.orders.push(nameOf(self.context));
+      return people.enter(nameOf(self.context));
+    },
     order() {
       self.state.orders.push(nameOf(self.context));
       return (async function* () {
@@ -70,6 +78,8 @@ async function shop(options = {}, userOf = (id) => (id === 'NaN' ? Number.NaN : 
           'people',
           'watch',
           'join',
+          'joinOnce',
+          'visit',
           'order',
           'charge',
           'hear',
@@ -241,22 +251,46 @@ it.each(['ada', 'ben'])('a stream with a key does not commit again as %s', async
   const streams = [
     await live.shop('a', { retry: true }).order(),
     await live.shop('a', { idempotencyKey: 'order' }).order(),
-    await live.shop('a', { idempotencyKey: 'watch' }).watch(),
+    await live.shop('a', { idempotencyKey: 'join' }).join(),
   ];
   await Promise.all(streams.map(next));
   login(user);
   for (const stream of streams) expect(await outcome(stream.next())).toEqual(['ConnectionError', true]);
-  expect(await own.orders()).toEqual(['ada', 'ada']);
+  expect(await own.orders()).toEqual(['ada', 'ada', 'ada']);
 });
 
-it.each([{ retry: true }, { idempotencyKey: 'k' }])(
-  'a view whose method changes the state is refused, because each lost connection would repeat that: %o',
+it.each([{}, { retry: true }, { idempotencyKey: 'k' }])(
+  'after a lost connection, a stream resumes unless its method would change the state again: %o',
   async (options) => {
-    const { live, own } = await shop();
-    expect(await outcome(live.shop('a', options).join())).toEqual(['ExitError', true]);
-    expect(await own.orders()).toEqual([]);
+    const { live, own, cut } = await shop();
+    const view = await live.shop('a', options).join();
+    const list = await live.shop('a').visit();
+    const quiet = await live.shop('b', options).joinOnce();
+    expect([await next(list), await next(quiet)]).toEqual([['ada'], 'ada']);
+    await cut();
+    const refusal = { code: 'ReplyError', message: expect.stringContaining('cannot resume') };
+    await expect(Array.fromAsync(view)).rejects.toMatchObject(refusal);
+    await expect(Array.fromAsync(list)).rejects.toMatchObject(refusal);
+    await live.shop('b').buy();
+    expect([await next(quiet), await own.orders()]).toEqual(['ada,ada', ['ada', 'ada']]);
   },
 );
+
+it("a browser's stream does not commit again after a restart of its key", async () => {
+  const { tea, own } = await shop();
+  const view = await tea.join();
+  await own.restart().catch(() => {});
+  await expect(Array.fromAsync(view)).rejects.toThrow('join() cannot resume');
+  expect(await own.orders()).toEqual(['ada']);
+});
+
+it('after reconnect(), a stream begins anew, and commits for the new user', async () => {
+  const { tea, login } = await shop();
+  const view = await tea.join();
+  await next(view);
+  login('ben');
+  expect(await next(view)).toBe('ada,ben');
+});
 
 slowExcept(it, 0).each([{ retry: true }, { idempotencyKey: 'k' }])(
   'after a lost answer, a generator does not run again, and the streams that resume open: %o',
@@ -277,6 +311,7 @@ slowExcept(it, 0).each([{ retry: true }, { idempotencyKey: 'k' }])(
       await (await lossy(method)[method]()).return();
       expect(world.calls.slice(-2)).toEqual(Array(2).fill(`ada ${method}`));
     }
+    expect(await outcome(lossy('join').join())).toEqual(['ExitError', true]);
   },
 );
 
@@ -291,15 +326,15 @@ it("a node's generator runs once for its idempotencyKey, also after a restart of
 });
 
 it('a view with an idempotencyKey fails when its connection comes back as another user', async () => {
-  const { live, cut, world } = await shop();
-  const open = await live.shop('a', { idempotencyKey: 'open' }).watch();
+  const { live, own, cut, world } = await shop();
+  const open = await live.shop('a', { idempotencyKey: 'open' }).join();
   await next(open);
   world.user = 'ben';
   await cut();
-  const queued = live.shop('a', { idempotencyKey: 'queued' }).watch()[Symbol.asyncIterator]();
+  const queued = live.shop('a', { idempotencyKey: 'queued' }).join()[Symbol.asyncIterator]();
   const errors = await Promise.all([open, queued].map((items) => items.next().catch(String)));
   expect(errors).toEqual(Array(2).fill(expect.stringContaining('let authorize return a stable id')));
-  expect(world.calls).toEqual(['ada watch']);
+  expect(await own.orders()).toEqual(['ada']);
 });
 
 it.each([

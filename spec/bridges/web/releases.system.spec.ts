@@ -25,7 +25,6 @@ describe(`beside ${LAST_RELEASE}`, needsCommit(LAST_RELEASE), () => {
     async (side) => {
       const [client, web] = side === 'client' ? [previous, present] : [present, previous];
       const sockets: Socket[] = [];
-      let losses = 0;
       const Room = web.entity('room', { state: { count: 0 } }, (self) => {
         const feed = self.feed<unknown>('events');
         const people = self.presence<unknown>();
@@ -36,7 +35,7 @@ describe(`beside ${LAST_RELEASE}`, needsCommit(LAST_RELEASE), () => {
             return ++self.state.count;
           },
           lost() {
-            if (++losses === 1) sockets[1]!.destroy();
+            if (++self.state.count === 4) sockets[1]!.destroy();
             return feed.since();
           },
           events: () => feed.since(),
@@ -78,7 +77,7 @@ describe(`beside ${LAST_RELEASE}`, needsCommit(LAST_RELEASE), () => {
         mayHaveRun: true,
         message: expect.stringContaining(message),
       });
-      expect([await room.say('last'), losses]).toEqual([4, 1]);
+      expect(await room.say('last')).toBe(5);
     },
   );
 });

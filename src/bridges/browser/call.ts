@@ -225,6 +225,7 @@ export class Call implements Queued {
       key === undefined ? key : [key, isExplicit, repeatMs],
       {
         ...(round !== undefined && { round }),
+        ...(this.#progress && { isResume: true }),
         ...(hasAge && { ageMs, lingers: this.#lingers }),
         ...(!mayWaitOn && leftMs > 0 && { leftMs }),
       },

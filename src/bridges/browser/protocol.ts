@@ -74,6 +74,8 @@ export interface Marks {
   readonly ageMs?: number;
   /** For such a repeat: whether each attempt went to a server whose `hello` has `lingers`. */
   readonly lingers?: boolean;
+  /** Whether the call only resumes a stream that has opened. */
+  readonly isResume?: boolean;
 }
 
 export type FromPage =

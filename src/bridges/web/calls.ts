@@ -34,7 +34,13 @@ import { Turns } from './turns.ts';
 const LEFT_MS = 5_000;
 /** A cancelled call frees its place at once, but its check runs on. A user may have so many of those. */
 const SPARE_CHECKS = 200;
-const MARKS: readonly string[] = ['leftMs', 'round', 'ageMs', 'lingers'] satisfies (keyof Marks)[];
+const MARKS: readonly string[] = [
+  'leftMs',
+  'round',
+  'ageMs',
+  'lingers',
+  'isResume',
+] satisfies (keyof Marks)[];
 
 /** What the checks and the method get. The schemas replace the arguments. */
 interface Request {
@@ -54,6 +60,7 @@ interface AskOptions {
   readonly timeout?: number;
   readonly deadline?: Deadline | undefined;
   readonly once?: Once | undefined;
+  readonly isResume?: boolean;
   readonly trace?: TraceContext | undefined;
 }
 
@@ -143,6 +150,7 @@ export class Calls {
     // Without an age, this is the first attempt, so no earlier one has left a short-lived receipt.
     if (once) once.lingers = message[9]?.ageMs === undefined || message[9].lingers === true;
     const deadline = deadlineAfter(message[9]?.leftMs, system.clock.nowMs());
+    const isResume = message[9]?.isResume === true;
     const target = describeDestination(to);
     const resumed = this.runs.resumedBy(message, once);
     // A mark that the server does not know may say that the method must not run.
@@ -156,7 +164,7 @@ export class Calls {
       const options = { signal, timeout: Number.POSITIVE_INFINITY, trace: system.tracing?.active() };
       const value = await this.#turns.take(target, check, signal, () =>
         resumed === undefined
-          ? this.#ask(request, to, context, { ...options, once, deadline })
+          ? this.#ask(request, to, context, { ...options, once, deadline, isResume })
           : this.#ask({ method: AWAIT_RUN, args: awaitArgs(resumed, request) }, to, context, options),
       );
       return ticketIn(value) === undefined
@@ -192,7 +200,8 @@ export class Calls {
     try {
       const request = requestOf(message);
       await this.#check(request);
-      return await this.#ask(request, to, this.#page.options.context, { signal: controller.signal });
+      const options = { signal: controller.signal, isResume: true };
+      return await this.#ask(request, to, this.#page.options.context, options);
     } finally {
       if (this.#repeats.get(id) === controller) this.#repeats.delete(id);
     }

@@ -63,7 +63,7 @@ import {
   NOPROC,
   SHUTDOWN,
 } from './reasons.ts';
-import { BY_NAME, FOR_BROWSER, FOR_ERLANG, type RefSource } from './refs.ts';
+import { BY_NAME, FOR_BROWSER, FOR_ERLANG, FOR_RESUME, type RefSource } from './refs.ts';
 import { awaitRun, ticketIn } from './runs.ts';
 import { isHandle, readerOf } from './streams/index.ts';
 import type { ProcessSystem } from './system.ts';
@@ -279,6 +279,7 @@ export class Calls {
     const audience = call.options?.audience;
     // A pid is here that of an Erlang caller, because a Beamish node calls the key's owner itself.
     if (audience !== undefined) number += audience === 'browser' ? FOR_BROWSER : FOR_ERLANG;
+    if (call.options?.isResume === true) number += FOR_RESUME;
     const ref = this.#refs.callRef(number);
     const from = call.caller.pid;
     this.pending.setNumber(call, number);

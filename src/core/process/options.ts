@@ -86,6 +86,8 @@ export interface PlainCallOptions extends ClientOptions {
   readonly relays?: boolean;
   /** Whether it also gets the handle of a run (`runs.ts`), and not its result. @default false */
   readonly passesRuns?: boolean;
+  /** Whether the call only resumes a stream. An entity with `state` then commits nothing. @default false */
+  readonly isResume?: boolean;
   /** Who gets the answer in the end, if that is not a Beamish node that takes each value. */
   readonly audience?: Audience | undefined;
   /** When that audience gives up. It serves load shedding, and does not end the call. */

@@ -16,6 +16,10 @@ export const BY_NAME = FIRST_WORD * 2 ** 31;
  */
 export const FOR_BROWSER = BY_NAME / 2;
 export const FOR_ERLANG = BY_NAME / 4;
+/** Added likewise if the call only resumes a stream. */
+export const FOR_RESUME = BY_NAME / 8;
+
+export const isOfResume = ({ words }: Ref): boolean => (words[1]! & (FOR_RESUME / FIRST_WORD)) !== 0;
 
 /** Returns the audience that the reference of a call names. */
 export function audienceOf({ words }: Ref): 'browser' | 'erlang' | undefined {

@@ -163,13 +163,13 @@ describe('a method that reads the status of its task', () => {
     expect(await lab.call('count')).toBe(80);
   });
 
-  it('fails if it starts the task and returns a stream that resumes', async () => {
+  it('may start the task and return a stream that resumes', async () => {
     const lab = await roomWithCaller('state', define);
     await lab.call('begin');
     await lab.call('status');
     expect(lab.log).toEqual([]);
     const other = await roomWithCaller('state', define);
-    expect((await other.call('both')).message).toMatch(/both\(\) has changed.*stream that resumes/);
+    expect([Symbol.asyncIterator in (await other.call('both')), other.log]).toEqual([true, []]);
   });
 });
 

@@ -28,6 +28,10 @@ const Box = entity('box', { state: initial }, (self) => ({
   view: (at: number) => self.latest((state) => (given[at] as Select)(state, self)),
   raw: (at: number) => self.latest(given[at] as never),
   mine: (plus: number) => self.latest(({ users }) => (users.get(self.context.user) ?? 0) + plus),
+  addAndRead() {
+    self.state.count += 1;
+    return self.latest((state) => state.count);
+  },
   async *doubled() {
     for await (const count of self.latest((state) => state.count)) yield 2 * count;
   },
@@ -84,8 +88,13 @@ describe('a reader of the latest value', () => {
     await settle();
     for (const call of [() => box.add(), () => box.change((state) => ++state.other), () => box.add()])
       await world.cluster.run(call());
+    const own = follow(world.client.addAndRead());
     await settle();
-    expect([counts, doubled]).toEqual([{ values: [1, 2, 3] }, { values: [2, 4, 6] }]);
+    expect([counts, doubled, own]).toEqual([
+      { values: [1, 2, 3, 4] },
+      { values: [2, 4, 6, 8] },
+      { values: [4] },
+    ]);
   });
 
   it('gets each different value once, as a copy', async () => {

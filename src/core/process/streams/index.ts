@@ -25,7 +25,7 @@
  *
  * A stream that *resumes*, such as a feed, does not depend on one process. If its producer ends without a
  * last message, or its key has failed over from a silent node, the link repeats the call at `Address`, and
- * gives the new producer its position.
+ * gives the new producer its position. That call has the option `isResume`, so that it commits nothing twice.
  *
  * Browsers on one node share the items of a feed or of a list of users: see `web/relay.ts`. Each keeps its
  * own link and producer, and asks them for nothing while a relay has its items.

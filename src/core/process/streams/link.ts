@@ -336,7 +336,9 @@ export class Link {
     const to = addressOf(this.#address);
     try {
       const handle = await (ask?.() ??
-        inContext(context, () => process.system.ask(process, to, method!, args, RELAYS)));
+        inContext(context, () =>
+          process.system.ask(process, to, method!, args, { ...RELAYS, isResume: true }),
+        ));
       if (!process.alive) return;
       if (!isHandle(handle))
         throw new TypeError(`${this.#what} cannot go on: the method now returns a value`);

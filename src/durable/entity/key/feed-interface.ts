@@ -118,10 +118,14 @@ export interface Feed<T> {
   }): Promise<FeedEntry<T>[]>;
   /**
    * Returns the events after a position, and all later ones. If a method returns this reader, the caller's
-   * loop resumes after moves, crashes and lost connections: the method is then called again, so let it change
-   * nothing. A reader that you wrap in a generator does not resume. `self.remove()` ends the loops of
-   * connected readers, and a reader that comes back activates the key again. Readers keep the key active, but
-   * do not keep it from moving to another node.
+   * loop resumes after moves, crashes and lost connections: the method is then called again. A reader that
+   * you wrap in a generator does not resume. `self.remove()` ends the loops of connected readers, and a
+   * reader that comes back activates the key again. Readers keep the key active, but do not keep it from
+   * moving to another node.
+   *
+   * With `state`, only the first call commits. If a resume would change the state, write a row, or send or
+   * start anything, it is undone, and the loop gets a `ReplyError`. Assigning an equal value to the state is
+   * no change. The calls that the method makes are repeated.
    *
    * Readers on nodes are trusted, and resume where they were. A browser cannot resume before `after`: if
    * `after` has moved past its position, as "the last 50" can, `missed` counts the skipped events.

@@ -44,6 +44,10 @@ export interface Handler {
   seal?(): void;
   /** Throws after `seal`. @param what - continues "the method cannot" */
   checkChange?(what: string): void;
+  /** Throws `resumeError` if a call that only resumes a stream has a change or an output, or has had one. */
+  checkResume?(hasChanged: boolean): void;
+  /** The call fails with it, so a save or a commit that it rejects need not be awaited. */
+  readonly resumeError?: Error | undefined;
 }
 
 /** Is told of each run, in this order. */

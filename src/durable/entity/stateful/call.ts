@@ -36,7 +36,6 @@ import {
   PendingCall,
   partsOfReply,
   QUEUES_BEHIND_ANCESTOR,
-  RESUMES,
   replyFrom,
   settle,
   undoneReason,
@@ -93,6 +92,7 @@ export class Call implements MethodCall {
   method = '';
   /** What `run()` or `start()` has thrown because its task was busy. */
   busyError: ReplyError | undefined;
+  resumeError: ReplyError | undefined;
   readonly #owner: CallOwner;
   readonly #caller: Asker | undefined;
   /** The idempotency key, which makes the receipts. Only this class changes it. */
@@ -110,8 +110,6 @@ export class Call implements MethodCall {
   #run: StartedRun | undefined;
   /** The state when the method awaited `#run`. */
   #sealed: Shadow | undefined;
-  /** Whether a commit point in the middle of the handler had a change or an output. */
-  #hasCommitted = false;
   /** Why the answer was refused. */
   #unsendable: EncodeError | undefined;
   /** Runs the middleware again. Undefined if the node has none. */
@@ -133,7 +131,7 @@ export class Call implements MethodCall {
   get begun(): Handler['begun'] {
     return (hasChanged) => {
       this.#checkSealedState();
-      this.#hasCommitted ||= hasChanged || this.#owner.parts.gate.held > 0;
+      this.checkResume(hasChanged);
       return this.#keyed?.receipt(hasChanged);
     };
   }
@@ -250,6 +248,21 @@ export class Call implements MethodCall {
     if (this.#sealed !== undefined && this.#differsFrom(this.#sealed)) this.checkChange('change self.state');
   }
 
+  /** Whether the call only resumes a stream. The stream's first call has committed the method's changes. */
+  get isResume(): boolean {
+    return this.#caller instanceof PendingCall && this.#caller.options?.isResume === true;
+  }
+
+  /** A reader would repeat its call after any other error than a `ReplyError`. */
+  checkResume(hasChanged: boolean): void {
+    if (!this.isResume) return;
+    if (hasChanged || this.#owner.parts.gate.held > 0)
+      this.resumeError ??= new ReplyError(
+        `the stream of ${this.method}() cannot resume, because that method would change, send or start something again. Let it skip what it has already done, or move that into another method`,
+      );
+    if (this.resumeError !== undefined) throw this.resumeError;
+  }
+
   /** Whether anybody gets the answer. */
   get isAwaited(): boolean {
     return this.#caller !== undefined && this.#sender !== 'outbox';
@@ -292,6 +305,8 @@ export class Call implements MethodCall {
   returned(result: unknown): unknown {
     const keyed = this.#keyed;
     const { transaction, gate } = this.#owner.parts;
+    // This throws if a resume has a change, whatever its method returns.
+    if (this.isResume) transaction.commit(this.begun);
     // The repetition of a send or call has no `keyed`, and is answered from its receipt.
     const sender = keyed && this.#sender;
     if (this.#run !== undefined || result instanceof StartedRun) this.#checkRun(result);
@@ -309,7 +324,6 @@ export class Call implements MethodCall {
       transaction.commit(this.begun);
       return undefined;
     } else {
-      if (isStream(result) && RESUMES in result) this.#refuseChanges();
       value = this.#copyAnswer(result);
       transaction.commit(keyed && ((hasChanged) => keyed.receipt(hasChanged, keyed.outcome)));
     }
@@ -331,15 +345,6 @@ export class Call implements MethodCall {
       if (error instanceof EncodeError) this.#unsendable = error;
       throw error;
     }
-  }
-
-  /** For a method whose stream resumes by another call of that method, which would repeat its changes. */
-  #refuseChanges(): void {
-    if (!this.isAwaited || this.isBuiltIn) return;
-    if (this.#hasCommitted || this.#owner.parts.transaction.hasChanges())
-      throw new TypeError(
-        `${this.method}() has changed, sent or started something, and returns a stream that resumes. It would run again after each move or lost connection, and repeat that. Let it only return the stream, and do the rest in another method`,
-      );
   }
 
   /** Senders that wait read this time, to tell a busy key from a hung one. */

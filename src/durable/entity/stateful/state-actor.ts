@@ -141,7 +141,9 @@ export class StateActor extends ActorBehaviour implements CallOwner {
     // `super.invoke` runs `inner` inside of the middleware.
     const run = (call: Call, inner: Method): unknown => {
       call.method = name;
-      const work = (): unknown => super.invoke(inner, name, isCopied ? args : copyArgs(args), context);
+      const invoke = (): unknown => super.invoke(inner, name, isCopied ? args : copyArgs(args), context);
+      // A resume ends a microtask later, so that a `self.commit()` without `await` is still a part of it.
+      const work = call.isResume ? async () => invoke() : invoke;
       if (this.parts.life.system.aroundCall === undefined) return this.parts.handlers.run(work, call);
       const filter = filterFor(this.#process, name, args, context);
       return this.parts.handlers.run(() => call.withMiddleware(work, filter), call);

@@ -119,8 +119,9 @@ export class StateSelf<State extends object = object> extends EntitySelf<State> 
   /**
    * Returns a live view of a part of the state. If a method returns it, the caller's loop gets the current
    * value, and then the new one after each durable change. The loop resumes after moves, crashes and lost
-   * connections: the method is then called again. After `self.remove()`, it gets the initial state. A reader
-   * stores nothing, but activates the key, so the setup runs.
+   * connections: the method is then called again, and the loop fails if that call would change anything.
+   * After `self.remove()`, it gets the initial state. A reader stores nothing, but activates the key, so the
+   * setup runs.
    *
    * A loop skips values when it is slow, and when changes share a write. With more than 50 readers, a key
    * batches its updates: 1,000 readers get at most ten a second. An equal value, with its keys in the same

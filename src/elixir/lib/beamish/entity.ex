@@ -76,7 +76,10 @@ defmodule Beamish.Entity do
     has_timeout? = Keyword.has_key?(options, :timeout)
     options = Keyword.validate!(options, [timeout: @default_timeout, idempotency_key: nil] ++ @shared_defaults)
     Enum.each(options, &check_option/1)
-    {entity, key} = parse(address)
+    ask(parse(address), request, options, has_timeout?)
+  end
+
+  defp ask({entity, key}, request, options, has_timeout?) do
     ask = &GenServer.call({:via, __MODULE__, {entity, key, &1}}, request, &1[:timeout])
 
     case ask.(if has_timeout?, do: options, else: [run: :pass] ++ options) do
@@ -101,7 +104,7 @@ defmodule Beamish.Entity do
       Beamish.Entity.stream({"room", "lobby"}, :messages) |> Enum.each(&IO.inspect/1)
 
   A feed resumes after a move, a failover or a lost connection, without a gap or a duplicate: the method is then called again. So
-  do `self.latest()` and lists of users.
+  do `self.latest()` and lists of users. If that call would change anything, it fails as with a `ReplyError`.
 
   It takes the options of `Beamish.Stream.read/2`, and `:retry`. The first call waits for `:timeout`, or 5 seconds if that is
   `:infinity`. It is not repeated, because only its answer says whether the stream resumes. With `retry: true` it is repeated as
@@ -120,7 +123,7 @@ defmodule Beamish.Entity do
     Enum.each(shared, &check_option/1)
 
     source = %{
-      ask: &call(address, request, [timeout: &1] ++ shared),
+      ask: &ask(parsed, request, [timeout: &1, resumes?: &2] ++ shared, true),
       retries?: shared[:retry],
       moved?: &Hosts.moved?(parsed, &1),
       convert_error: Beamish.ReplyError.converter(shared[:errors])

@@ -67,7 +67,7 @@ defmodule Beamish.Stream do
   end
 
   @doc false
-  # `source.ask` gets a timeout and returns a handle. It is called again whenever the producer of a stream that resumes is lost,
+  # `source.ask` gets a timeout and whether it resumes, and returns a handle. It is called again if a resuming producer is lost,
   # or `source.moved?` says that its node has been replaced. The connection to a frozen node closes only after `net_ticktime`.
   # With `source.retries?`, `source.ask` itself repeats a call that is lost. With `source.convert_error`, the producer sends the
   # code of a `ReplyError`, and that function converts the reason.
@@ -203,7 +203,7 @@ defmodule Beamish.Stream do
   end
 
   defp ask(reader) do
-    {:ok, reader.source.ask.(ask_ms(reader))}
+    {:ok, reader.source.ask.(ask_ms(reader), reader.resumes?)}
   catch
     :exit, {reason, _call} -> {:exit, reason}
   end

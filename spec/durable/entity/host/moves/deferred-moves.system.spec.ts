@@ -179,6 +179,10 @@ describe('a loop with retry', () => {
     visits() {
       return self.latest(({ visits }) => visits === 0);
     },
+    enter() {
+      self.state.visits += 1;
+      return self.latest(({ visits }) => visits);
+    },
   }));
 
   it.each([
@@ -193,6 +197,25 @@ describe('a loop with retry', () => {
     const values = Promise.all(KEYS.map((key) => first(key).catch(({ name }) => name)));
     lab.cluster[fault](A);
     expect(await lab.cluster.run(values)).toEqual(all(true));
+  });
+
+  it('does not commit twice if the host has committed the call, and could not answer', async () => {
+    const lab = await jobsWithCaller(Room, [A, B]);
+    let crashes = 0;
+    const { storage } = lab.options as Any;
+    for (const name of ['save', 'append']) {
+      const write = storage[name];
+      if (write !== undefined)
+        storage[name] = async (...args: unknown[]) => {
+          await write.apply(storage, args);
+          if (crashes++ === 0) throw new Error('the confirmation is lost');
+        };
+    }
+    const first = async () => {
+      for await (const value of lab.client('k', { retry: true }).enter()) return value;
+    };
+    await expect(lab.cluster.run(first())).rejects.toThrow('has committed changes');
+    expect(crashes).toBe(1);
   });
 
   it('keeps its timeout for the items', async () => {

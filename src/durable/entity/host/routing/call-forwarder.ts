@@ -44,7 +44,7 @@ import {
   whenCancelled,
 } from '../../../../core/process/index.ts';
 import { messageToJson, requestToJson } from '../../../../core/process/json-messages.ts';
-import { isOfCall } from '../../../../core/process/refs.ts';
+import { isOfCall, isOfResume } from '../../../../core/process/refs.ts';
 import { atom } from '../../../../core/term/atom.ts';
 import { Pid } from '../../../../core/term/identifiers.ts';
 import { Tuple, tuple } from '../../../../core/term/tuple.ts';
@@ -58,6 +58,8 @@ const NODEDOWN = atom('nodedown');
 const BADARG = atom('badarg');
 /** `Beamish.Entity` adds it to `{Pid, Tag}`. */
 const AWAITS_RUNS = atom('awaits_runs');
+/** It follows `AWAITS_RUNS` if the call only resumes a stream. */
+const RESUME = atom('resume');
 const BAD_REQUEST = 'expected {Key, Request}, with a key that is a string';
 
 class CallForwarder implements Behaviour {
@@ -106,7 +108,7 @@ class CallForwarder implements Behaviour {
   }
 
   #call(message: Tuple, from: Tuple, content: unknown): void {
-    const [caller, tag, ability] = from.elements as readonly [Pid, unknown, unknown];
+    const [caller, tag, ability, purpose] = from.elements as readonly [Pid, ...unknown[]];
     const process = this.#process;
     const { answers, calls } = this.#system;
     // If another node owns the key, a Beamish node sends its call again, to that node. Erlang and Elixir
@@ -118,7 +120,8 @@ class CallForwarder implements Behaviour {
       return;
     }
     // This node waits for a run in the place of a caller that cannot.
-    const options = isBeamish || ability === AWAITS_RUNS ? PASSES_RUNS : RELAYS;
+    let options = isBeamish || ability === AWAITS_RUNS ? PASSES_RUNS : RELAYS;
+    if (isBeamish ? isOfResume(tag) : purpose === RESUME) options = { ...options, isResume: true };
     const audience = answers.audienceOf(caller, tag);
     let relayed: PendingCall | undefined;
     this.#relay(

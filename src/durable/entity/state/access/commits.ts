@@ -57,15 +57,21 @@ class Commit {
         handlers.commitSoFar();
       } catch (error) {
         // The handler goes on, and needs its changes.
-        return transaction.isRemoving ? this.refuse(error as Error) : this.#reject(error);
+        return transaction.isRemoving ? this.refuse(error as Error) : this.#failInline(error);
       }
       try {
         this.#returned(handlers.inside(() => this.#work()));
       } catch (error) {
         transaction.undo();
-        this.#reject(error);
+        this.#failInline(error);
       }
     });
+  }
+
+  #failInline(error: unknown): void {
+    const resumeError = this.#owner.handlers.running?.resumeError;
+    if (resumeError === undefined) this.#reject(error);
+    else this.refuse(resumeError);
   }
 
   /** The end of a key, a process or an attempt is no fault of the code that has not awaited this. */

@@ -212,7 +212,9 @@ export class Access implements HandlerWatcher {
       this.#checkNotRemoved();
       this.owner.handlers.commitSoFar();
     } catch (error) {
-      return Promise.reject(error);
+      const refused = Promise.reject(error);
+      if (error === this.owner.handlers.running!.resumeError) refused.catch(() => {});
+      return refused;
     }
     const { life, handlers, gate } = this.owner;
     const durable = asHandlerWait(life, handlers.origin, gate.emptied()).then((isWritten) => {
@@ -270,8 +272,10 @@ export class Access implements HandlerWatcher {
   calls(): boolean {
     if (this.#refusesAtOnce('makes a call')) return false;
     const own = this.#readers?.get(currentOrigin());
-    if (this.isHandler) this.owner.gate.passMessages();
-    else if (own !== undefined) this.owner.gate.passMessages(own);
+    if (this.isHandler) {
+      this.owner.handlers.running?.checkResume?.(false);
+      this.owner.gate.passMessages();
+    } else if (own !== undefined) this.owner.gate.passMessages(own);
     return true;
   }
 

@@ -12,7 +12,7 @@ defmodule Beamish.Entity.Run do
   def await(handle, {entity, key} = address, {request, context}, from, errors, check) do
     "run:" <> ticket = elem(handle, 3)
 
-    ask = fn timeout ->
+    ask = fn timeout, _resumes? ->
       check.()
       via = {:via, Beamish.Entity, {entity, key, timeout: timeout, context: context, run: :pass}}
       GenServer.call(via, awaiting(ticket, request), timeout)
