@@ -167,3 +167,12 @@ it('after any events, a key has at most one process, and comes to rest', { tags:
     { numRuns: runs(20_000) },
   );
 });
+
+it('a key has nothing for a host only while it awaits that host alone, and cannot open by itself', () => {
+  const { machine, around, step } = key({ storage: 'shared', merges: false });
+  step({ type: 'expected', from: 'b' });
+  expect([machine.hasNothingFor('b'), machine.hasNothingFor('c')]).toEqual([true, false]);
+  around.nowMs += 3_000;
+  step({ type: 'answered', from: 'b', answer: 'none' });
+  expect([machine.phase, machine.hasNothingFor('b')]).toEqual(['awaiting state', false]);
+});

@@ -178,13 +178,16 @@ export class KeyMachine<Process = unknown> {
     return this.expected.some((one) => one.from === from);
   }
 
-  /** Whether the process waits to open, has no state, and awaits none from a third host. */
+  /**
+   * Whether the process waits to open, has no state, and awaits none from a third host. A doubtful wait does
+   * not count, because an answer that is already under way can end it.
+   */
   hasNothingFor(host: string): boolean {
     return (
       (this.phase === 'awaiting state' || this.phase === 'awaiting lease') &&
       !this.hasOpened &&
       this.states.every((state) => state === ONLY_IF_STORED) &&
-      this.expected.every(({ from }) => from === host)
+      this.expected.every(({ from, isDoubtful }) => from === host && !isDoubtful)
     );
   }
 
