@@ -22,7 +22,7 @@ import type { WarningCode } from '../../../core/platform/logger.ts';
 import { FORMAT } from '../formats/appended.ts';
 import type { Storage } from '../index.ts';
 import type { AppendingStorage } from './appending.ts';
-import type { Arbiter } from './arbiter.ts';
+import type { Arbiter, HostRow } from './arbiter.ts';
 import type { Inspection, Reader } from './reader.ts';
 import type { Sweeper } from './sweeper.ts';
 import type { TermIndex } from './term-index.ts';
@@ -81,6 +81,8 @@ export interface Abilities {
   readonly isVolatile?: true;
   /** Decides which host owns which shard. */
   readonly arbiter?: Arbiter;
+  /** Reads the rows of the arbiter, without a row of its own, and migrates nothing. */
+  readonly hostRows?: () => Promise<HostRow[]>;
   /** Set if locks are also rows. A node calls this function once, at its first lock. */
   readonly locks?: () => LockRows;
   /** Returns a key of these entities, or of any, for which a send waits in the inbox (`inbox.ts`). */
@@ -107,6 +109,7 @@ const KINDS: Readonly<Record<keyof Abilities, 'inherited' | 'exclusive'>> = {
   onDisk: 'inherited',
   isVolatile: 'inherited',
   arbiter: 'inherited',
+  hostRows: 'inherited',
   locks: 'inherited',
   keyWithSend: 'inherited',
   onNode: 'inherited',

@@ -383,7 +383,7 @@ it('with files, a host in a container with its own boot id lives, and after a re
   expect(await livingHosts(join(data, 'keys'))).not.toMatchObject([container]);
 });
 
-it('changes of stored states are refused beside a listed host, and a rename warns of that host', async () => {
+it('changes of stored states are refused beside a listed host, and so is a copy from there by nodes', async () => {
   const host = await startProcess();
   await host.ask('add');
   const warnings: string[] = [];
@@ -391,8 +391,11 @@ it('changes of stored states are refused beside a listed host, and a rename warn
   await expect(saved.remove('till/a')).rejects.toThrow(/process \d+ on .* hosts till/);
   await expect(saved.put('till/a', { sum: 7 })).rejects.toThrow('hosts till');
   await saved.copy(local(data), { entities: ['till'], as: 'register' });
-  expect(warnings).toEqual([expect.stringContaining('hosts till, so register will lack its later changes')]);
+  expect(warnings).toEqual([expect.stringMatching(/hosts till.* nodes refuse register .* copy again/)]);
+  expect(await local(data).keys('beamish.copy')).toEqual(['register']);
   await host.kill();
+  await saved.copy(local(data), { entities: ['till'], as: 'register' });
+  expect(await local(data).keys('beamish.copy')).toEqual([]);
   expect(await saved.remove('till/a')).toBe(1);
 });
 

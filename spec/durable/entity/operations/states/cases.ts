@@ -201,6 +201,33 @@ export function statesCases(make: () => Storage, { isBuiltIn = true } = {}): voi
     );
   });
 
+  if (isBuiltIn && make !== memory)
+    it('nodes refuse a copy during which a node has used the source, until a new copy replaces it', async () => {
+      const [source, target] = [await copied(), make()];
+      await withNode(source, [Cart], (node) => node.call(Cart('bob'), 'add', 'tea'));
+      const { promise: saving, resolve: onSave } = Promise.withResolvers<void>();
+      const { promise: changed, resolve: onChanged } = Promise.withResolvers<void>();
+      const save: Storage['save'] = async (key, ...rest) => {
+        if (key === 'cart/ada') onSave();
+        await changed;
+        return await target.save(key, ...rest);
+      };
+      const copying = states(source).copy({ ...target, save });
+      await saving;
+      await withNode(source, [Cart], async (node) => {
+        await node.call(Cart('ada'), 'add', 'more');
+        await node.call(Cart('bob'), 'remove');
+      });
+      onChanged();
+      expect(await copying).toMatchObject({ conflicts: [], failed: [] });
+      await expect(withNode(target, [Cart], async () => {})).rejects.toThrow('nodes used its source');
+      expect(await states(source).copy(target)).toEqual(done(3, 1));
+      await withNode(target, [Cart, Till], async (node) => {
+        expect(await node.call(Cart('ada'), 'items')).toEqual([...ADA.state.items, 'more']);
+        expect(await node.call(Cart('bob'), 'items')).toEqual([]);
+      });
+    });
+
   it('alarms ring under the new name of an entity, without a call', async () => {
     const [source, storage, rung] = [memory(), make(), [] as string[]];
     await states(await shop()).copy(source);

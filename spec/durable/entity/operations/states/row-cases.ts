@@ -141,6 +141,7 @@ export function pagedRowCases(make: () => Storage): void {
       expect(await states(source).copy(target)).toEqual(done(2));
       expect(await node.call(Board('large'), 'look')).toMatchObject({ rows: 0 });
     });
+    await states(target).remove('beamish.copy/board');
     await expectBoards(target);
   });
 

@@ -179,10 +179,34 @@ describe('copies()', () => {
     expect(await cluster.run(node.call(Cart('ada'), 'add', 1))).toBe(4);
     expect(await cluster.run(node.call(Cart('ada'), 'pid'))).toBe(pid);
     await expect(states(storage).put('other/a', 1)).rejects.toThrow('only their methods can change them');
+    expect(await target.keys('beamish.copy')).toEqual([]);
+    const late = memory();
+    const save: Storage['save'] = async (key, ...rest) => {
+      if (key === 'cart/ada') await node.call(Cart('ada'), 'add', 2);
+      return await late.save(key, ...rest);
+    };
+    await cluster.run(states(storage).copy({ ...late, save }));
+    expect(await late.keys('beamish.copy')).toEqual(['cart']);
   });
 });
 
 describe('copy', () => {
+  it('keeps the keys that the target had before a copy of a source in use', async () => {
+    const [source, target] = [files(newFolder()), memory()];
+    await states(await shop()).copy(source);
+    await states(target).put('cart/own', {});
+    await withNode(source, [Cart], () => states(source).copy(target));
+    await expect(withNode(target, [Cart], async () => {})).rejects.toThrow('nodes used its source');
+    expect(await states(source).copy(target)).toEqual(done(0, 4));
+    expect(await states(target).list('cart')).toContain('cart/own');
+  });
+
+  it('of a memory() is complete, also beside its node', async () => {
+    const [source, target] = [memory(), memory()];
+    await withNode(source, [Cart, Till], (node) => fill(node).then(() => states(source).copy(target)));
+    await withNode(target, [Till], async (node) => expect(await node.call(Till(), 'add')).toBe(2));
+  });
+
   it('goes on after an interruption, reports progress, and works on few keys at a time', {
     tags: 'slow',
   }, async () => {

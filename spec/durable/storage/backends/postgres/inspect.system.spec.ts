@@ -50,6 +50,23 @@ describe('states in PostgreSQL', needs('PostgreSQL'), () => {
     expect(await saved.show('n/unknown')).toBeUndefined();
   });
 
+  it('a copy stays marked if a host of another program renews its lease, but not if it has died', {
+    tags: 'slow',
+  }, async () => {
+    const [schema, target] = [newSchema(), memory()];
+    await states(await shop()).copy(storageIn(schema));
+    // A wrapper without a place is another storage for this program.
+    await withNode({ ...storageIn(schema), place: undefined }, [Cart], async (node) => {
+      await node.call(Cart('ada'), 'items');
+      expect(await states(storageIn(schema)).copy(target)).toEqual(done(4));
+    });
+    expect(await target.keys('beamish.copy')).toEqual(['cart']);
+    await server.query(`INSERT INTO ${schema}.hosts (run, node, creation, entities, number, renewed_at)
+      VALUES ('dead', 'dead@host', 1, '["cart"]', 7, now() - interval '1.5 s')`);
+    expect(await states(storageIn(schema)).copy(target)).toEqual(done(3, 1));
+    expect(await target.keys('beamish.copy')).toEqual([]);
+  });
+
   it('a mistyped schema is an error, and is not created', async () => {
     const saved = states(storageIn('mistyped'));
     for (const read of [saved.list, () => saved.show('a/b'), () => saved.remove('a/b')])

@@ -29,10 +29,11 @@ import {
 } from '../../../storage/contract/reader.ts';
 import {
   COPY_MARKS,
+  type CopyMark,
+  changeCopyMark,
   copyTargets,
   isCopyMark,
   keeperOfMarks,
-  setCopyMark,
 } from '../../../storage/contract/reserved-keys/copy-marks.ts';
 import {
   FIELD_RECORDS,
@@ -54,6 +55,7 @@ import { Claim, type OnWait } from './claim.ts';
 import { isSame, readLists } from './rows.ts';
 import { usersOf } from './users.ts';
 import { DamagedHeadError, envelopeOf, save } from './values.ts';
+import { HostWatch } from './watch.ts';
 
 /** What the command line adds to `states()`. */
 export interface Hooks {
@@ -133,6 +135,15 @@ export class Access {
     return this.#reader === undefined;
   }
 
+  /** Whether only a second read shows its use: `copies()` needs hosts, and the example's table lists none. */
+  get isReadTwice(): boolean {
+    return this.#inspection?.whyReadOnly !== undefined;
+  }
+
+  newWatch(): HostWatch {
+    return new HostWatch(this.#given, clock);
+  }
+
   /** Yields keys in any order. A user's storage lists a singleton only if it has an alarm. */
   async *keyPages(query: KeyFilter): AsyncGenerator<string[]> {
     for await (const page of this.#reader ? this.#reader.keyPages(query) : [await this.#listedKeys(query)])
@@ -170,20 +181,32 @@ export class Access {
       await (await openFieldRecord(this.#given, entity, clock)).replace(text);
   }
 
-  /** Marks the entities during the work, which may add to `lacking`. Those marks stay, or all if it fails. */
-  async whileMarked(lacking: ReadonlySet<string>, work: () => Promise<void>): Promise<void> {
+  /**
+   * Marks the entities during the work, which may add to `lacking`. Those marks stay, or all if it fails.
+   * @param work - gets the entities whose mark is `trial`
+   */
+  async whileMarked(lacking: ReadonlySet<string>, work: (trials: string[]) => Promise<void>): Promise<void> {
     const keeper = keeperOfMarks(this.#given);
-    const mark = (entities: readonly string[], isSet: boolean): Promise<void> =>
-      forEachKey(entities, (entity) => setCopyMark(limited(keeper, clock), entity, isSet));
+    const trials: string[] = [];
     copyTargets.add(keeper);
     try {
-      await mark([...new Set([...this.#entities, ...lacking])], true);
-      await work();
+      await forEachKey(new Set([...this.#entities, ...lacking]), async (entity) => {
+        const mark = await changeCopyMark(limited(keeper, clock), entity, (old) =>
+          old === 'trial' ? old : true,
+        );
+        if (mark === 'trial' && this.#entities.includes(entity)) trials.push(entity);
+      });
+      await work(trials);
       const complete = this.#entities.filter((entity) => !lacking.has(entity));
-      await mark(complete, false);
+      await this.mark(complete, undefined);
     } finally {
       copyTargets.delete(keeper);
     }
+  }
+
+  mark(entities: readonly string[], mark: CopyMark | undefined): Promise<void> {
+    const keeper = limited(keeperOfMarks(this.#given), clock);
+    return forEachKey(entities, async (entity) => void (await changeCopyMark(keeper, entity, () => mark)));
   }
 
   /**
@@ -272,7 +295,7 @@ export class Access {
     const arbiter = abilitiesOf(this.#given).arbiter;
     if (arbiter === undefined) await this.hooks.checkNodes?.(this.#given, entities);
     else this.#claim = new Claim(arbiter, clock, randomUUID(), this.hooks.onWait, isThere);
-    const obstacle = await (this.#claim?.take(entities) ?? this.listedHostOf(entities));
+    const obstacle = await (this.#claim?.take(entities) ?? this.#listedHostOf(entities));
     if (obstacle !== undefined) throw this.#refusal(obstacle, this.#claim?.advice);
   }
 
@@ -289,7 +312,7 @@ export class Access {
   }
 
   /** Says which living host of a folder or an SQLite database has one of the entities. */
-  async listedHostOf(entities: readonly string[]): Promise<string | undefined> {
+  async #listedHostOf(entities: readonly string[]): Promise<string | undefined> {
     const { onDisk } = abilitiesOf(this.#given);
     for (const host of onDisk ? await livingHosts(onDisk.path) : []) {
       const entity = host.entities.find((name) => entities.includes(name));

@@ -1,4 +1,10 @@
-/** Copies the values of keys. The target is marked meanwhile, and a second run compares the values. */
+/**
+ * Copies the values of keys. The target is marked meanwhile, and a second run compares the values.
+ *
+ * If a host uses the source, the keys are from different moments, so the marks of its entities stay. Such a
+ * *trial* can hold keys that the source changes or removes later. So the next copy deletes its keys first,
+ * unless the target had keys of that entity before, which are not ours to delete.
+ */
 import { messageOf, OptionsError } from '../../../../core/errors.ts';
 import { entityOf } from '../../../storage/contract/reader.ts';
 import { isStaged } from '../../../storage/formats/envelope.ts';
@@ -7,6 +13,7 @@ import { openSteps, type Value } from '../stored-value.ts';
 import { type Access, forEachKey, isDamage, newTableId, nextTurn } from './access.ts';
 import { strandedByRename } from './rename.ts';
 import { isSame, limitsOfOneWrite, readThrough, SMALL, stage, whole } from './rows.ts';
+import type { HostWatch } from './watch.ts';
 
 /** The options of `states(storage).copy()`. */
 export interface CopyOptions {
@@ -38,7 +45,7 @@ export interface CopyOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** The result of `states(storage).copy()`. The copy is complete if `conflicts` and `failed` are empty. */
+/** The result of `states(storage).copy()`. The copy has all keys if `conflicts` and `failed` are empty. */
 export interface CopyReport {
   /** How many keys were written. */
   readonly copied: number;
@@ -56,6 +63,23 @@ const MAX_FAILURES_IN_A_ROW = 1_000;
 type Outcome = 'copied' | 'unchanged' | 'gone' | 'differs';
 
 export async function copy(source: Access, target: Access, options: CopyOptions): Promise<CopyReport> {
+  const { entities } = options;
+  await source.checkNoSends(entities);
+  if (source.readsByOpening && entities !== undefined) await source.reserve(entities);
+  // This fails if the source does not exist, so it comes before the watch.
+  const lacking = (await source.unfinished()).filter((entity) => entities?.includes(entity) !== false);
+  const watch = source.newWatch();
+  return await watch.during(() => copyWatched(source, target, watch, lacking, options));
+}
+
+/** @param lacking - the entities whose copy into the source has not finished */
+async function copyWatched(
+  source: Access,
+  target: Access,
+  watch: HostWatch,
+  lacking: readonly string[],
+  options: CopyOptions,
+): Promise<CopyReport> {
   const { entities, as, overwrite = false, onProgress, signal } = options;
   const failed: { key: string; error: string }[] = [];
   const fail = (key: string, error: unknown): void => {
@@ -64,16 +88,16 @@ export async function copy(source: Access, target: Access, options: CopyOptions)
   };
   const renamed = (key: string): string => (as === undefined ? key : as + key.slice(entityOf(key).length));
 
-  await source.checkNoSends(entities);
-  if (source.readsByOpening && entities !== undefined) await source.reserve(entities);
   // They are read first, because a stamp promises all writes before it.
   const stamps = as === undefined ? await source.stamps(entities) : [];
   const keys = new SortedKeys();
   const names = new Set<string>();
+  const singletons = new Set<string>();
   let total = 0;
   const add = (key: string): void => {
     keys.add(key);
     names.add(as ?? entityOf(key));
+    if (key === entityOf(key)) singletons.add(as ?? key);
     total += 1;
   };
   for (const entity of entities === undefined ? [undefined] : new Set(entities)) {
@@ -89,14 +113,11 @@ export async function copy(source: Access, target: Access, options: CopyOptions)
       );
   }
   const hasNameless = failed.length > 0;
-  const lacking = (await source.unfinished()).filter((entity) => entities?.includes(entity) !== false);
   for (const entity of lacking)
     source.warn(
       `a copy of ${entity} into ${source.place} has not finished, so nodes will refuse this copy too`,
     );
   await target.reserve([...names].sort());
-  const host = as !== undefined && source.place === target.place && (await target.listedHostOf(entities!));
-  if (host) target.warn(`${host}, so ${as} will lack its later changes. Stop the nodes before a real rename`);
 
   /** Called before each key and each page. */
   const proceed = async (): Promise<void> => {
@@ -153,8 +174,8 @@ export async function copy(source: Access, target: Access, options: CopyOptions)
 
   const counts = { copied: 0, unchanged: 0, gone: 0, refused: 0 };
   const conflicts: string[] = [];
-  /** The entities of the source whose keys the target has. */
-  const arrived = new Set<string>();
+  /** For each entity of the source, how many of its keys the target has. */
+  const arrived = new Map<string, number>();
   let done = 0;
   let failuresInARow = 0;
   const copyAndCount = async (key: string): Promise<void> => {
@@ -163,7 +184,7 @@ export async function copy(source: Access, target: Access, options: CopyOptions)
       const outcome = stranded?.has(key) ? 'refused' : await copyKey(key);
       if (outcome === 'differs') conflicts.push(renamed(key));
       else counts[outcome] += 1;
-      if (outcome === 'copied' || outcome === 'unchanged') arrived.add(entityOf(key));
+      if (outcome === 'copied' || outcome === 'unchanged') count(arrived, key);
       failuresInARow = 0;
     } catch (cause) {
       signal?.throwIfAborted();
@@ -177,18 +198,63 @@ export async function copy(source: Access, target: Access, options: CopyOptions)
     done += 1;
     onProgress?.({ done, total });
   };
+
+  /** Goes through the source again, and returns the entities that have changed since their copy. */
+  const changedEntities = async (): Promise<string[]> => {
+    const skipped = new Set([...conflicts, ...failed.map(({ key }) => renamed(key))]);
+    const same = new Map<string, number>();
+    const changed: string[] = [];
+    for (const entity of entities === undefined ? [undefined] : new Set(entities))
+      for await (const page of source.keyPages({ entity, withAbsent: true, unknown: () => {} }))
+        await forEachKey(page, async (key) => {
+          await proceed();
+          if (skipped.has(renamed(key)) || !names.has(as ?? entityOf(key))) return;
+          const outcome = await copyKey(key);
+          if (outcome === 'unchanged') count(same, key);
+          else if (outcome !== 'gone') changed.push(entityOf(key));
+        });
+    return [...changed, ...[...arrived.keys()].filter((one) => arrived.get(one) !== same.get(one))];
+  };
+
   // A file that has lost its key may belong to any of the entities.
   const suspects = hasNameless ? (entities?.map(renamed) ?? names) : [];
   const incomplete = new Set([...lacking.map(renamed), ...suspects]);
-  await target.whileMarked(incomplete, async () => {
+  const hosted = (): string[] =>
+    [...watch.seen.keys()].filter((one) => entities?.includes(one) ?? names.has(one));
+  let used: string[] = [];
+  await target.whileMarked(incomplete, async (trials) => {
+    for (const name of trials) await removeAll(target, keysOf(target, name, singletons.has(name)), proceed);
+    await target.mark(trials, true);
+    const empty = new Set<string>();
+    for (const name of names) if (await isEmpty(keysOf(target, name, singletons.has(name)))) empty.add(name);
+    const markTrials = (some: readonly string[]): Promise<void> =>
+      target.mark(
+        [...new Set(some.map(renamed))].filter((name) => empty.has(name)),
+        'trial',
+      );
+    // A trial is often interrupted.
+    if (!source.isReadTwice) await markTrials(hosted());
     await forEachKey(keys, copyAndCount);
     // The target's own record may accept code that has never met these keys.
-    for (const entity of arrived) await target.setFieldRecord(as ?? entity, await source.fieldRecord(entity));
+    for (const entity of arrived.keys())
+      await target.setFieldRecord(as ?? entity, await source.fieldRecord(entity));
     for (const { key } of failed) incomplete.add(as ?? entityOf(key));
+    await watch.look();
+    used = [...new Set(source.isReadTwice ? await changedEntities() : hosted())].sort();
+    await markTrials(used);
+    for (const entity of used) incomplete.add(renamed(entity));
     // Senders need no node, so they may have gone on during the copy.
     await source.checkNoSends(entities);
     if (incomplete.size + conflicts.length === 0) await target.addStamps(stamps);
   });
+  if (used.length > 0) {
+    const [why, cure] = source.isReadTwice
+      ? [`${used[0]} has changed in ${source.place} during the copy`, 'Stop the changes']
+      : [`${watch.seen.get(used[0]!)} hosts ${used[0]} in ${source.place}`, 'Stop the nodes'];
+    target.warn(
+      `${why}, so the copied keys are from different moments, and nodes refuse ${used.map(renamed).join(', ')} in ${target.place}. ${cure}, and copy again`,
+    );
+  }
   if (failed.length > 0)
     target.warn(`nodes refuse ${[...incomplete].sort().join(', ')} in ${target.place} until a copy succeeds`);
   const missing = [...awaited].filter((entity) => entities?.includes(entity) === false).sort();
@@ -196,6 +262,34 @@ export async function copy(source: Access, target: Access, options: CopyOptions)
     source.warn(`copied runs wait for ${missing.join(', ')}. Copy these too, or the runs cannot go on`);
   failed.sort((one, other) => (one.key < other.key ? -1 : 1));
   return { copied: counts.copied, unchanged: counts.unchanged, conflicts: conflicts.sort(), failed };
+}
+
+function count(counts: Map<string, number>, key: string): void {
+  counts.set(entityOf(key), (counts.get(entityOf(key)) ?? 0) + 1);
+}
+
+/** Yields the pages of an entity's keys. A user's storage does not list a singleton. */
+async function* keysOf(access: Access, entity: string, isSingleton: boolean): AsyncGenerator<string[]> {
+  if (!isSingleton) yield* access.keyPages({ entity, withAbsent: true, unknown: () => {} });
+  else if (await access.has(entity)) yield [entity];
+}
+
+async function isEmpty(pages: AsyncIterable<string[]>): Promise<boolean> {
+  for await (const page of pages) if (page.length > 0) return false;
+  return true;
+}
+
+async function removeAll(
+  access: Access,
+  pages: AsyncIterable<string[]>,
+  proceed: () => Promise<void>,
+): Promise<void> {
+  const keys = new SortedKeys();
+  await keys.addAll(pages);
+  await forEachKey(keys, async (key) => {
+    await proceed();
+    await access.remove(key, await access.open(key, true));
+  });
 }
 
 /** Returns a value that awaits `pause` with each page. */

@@ -82,9 +82,9 @@ export interface States {
    * `conflicts` and `failed`. The copy of an entity with a failed key has not finished, so repair that key,
    * and copy again.
    *
-   * If nodes use the source meanwhile, the copied keys are from different moments. You can use such a copy to
-   * measure how long the real one will take. Run no nodes on it, because its tasks may become stuck or repeat
-   * their work. The source's record of an entity's declared fields replaces that of the target.
+   * You can time a copy while nodes use the source, but it counts as unfinished, unless that is `memory()`.
+   * Stop them, and copy again, which replaces an entity's keys if the target had none before. With
+   * `copies()`, let no key change. The source's record of declared fields replaces that of the target.
    *
    * @throws OptionsError if the source has no state of one of the entities
    */

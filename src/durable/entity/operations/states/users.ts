@@ -38,6 +38,18 @@ export function usersOf(storage: Storage): Set<User> {
   return all ?? new Set();
 }
 
+const watchers = shared('storage.watchers', () => new Set<(storage: Storage, user: User) => void>());
+
+/** Reports the present users of a storage, and each new one until the returned function is called. */
+export function watchUsers(storage: Storage, onUser: (node: string, entity: string) => void): () => void {
+  const watcher = (used: Storage, { node, entity }: User): void => {
+    if (identityOf(used) === identityOf(storage)) onUser(node, entity);
+  };
+  for (const user of usersOf(storage)) watcher(storage, user);
+  watchers.add(watcher);
+  return () => void watchers.delete(watcher);
+}
+
 /**
  * A node may call `connect()` for this long after its start, unless it starts a key before.
  * `../../host/sharing/siblings.ts` waits as long.
@@ -71,6 +83,7 @@ export class StorageUses {
     if (typeof identity === 'string') users.byPlace.set(identity, all);
     else users.byObject.set(identity, all);
     this.#uses.set(user.entity, { user, storage, all });
+    for (const watcher of watchers) watcher(storage, user);
   }
 
   met(node: string): void {

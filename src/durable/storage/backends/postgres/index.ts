@@ -32,6 +32,7 @@ import type { Storage } from '../../index.ts';
 import { Database } from './connection/database.ts';
 import { Health } from './connection/health.ts';
 import { perProcess } from './connection/per-process.ts';
+import { hostRows } from './hosts/host-session.ts';
 import { Hosts } from './hosts/hosts.ts';
 import { Locks } from './hosts/locks.ts';
 import type { PostgresOptions, PostgresPool } from './options.ts';
@@ -266,6 +267,7 @@ function storageIn(database: Database, source: unknown): PostgresStorage {
     takeWarning: () => database.takeWarning(),
     arbiter: hosts.arbiter,
     locks: () => new Locks(database),
+    hostRows: () => hostRows(database),
     keyWithSend: (entities) => keyWithSend(database, entities),
     appends: true,
     inspection: {

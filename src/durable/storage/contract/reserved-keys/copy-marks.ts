@@ -1,7 +1,7 @@
 /**
  * The marks of unfinished copies. `states copy` saves the key `beamish.copy/ENTITY` in its target before the
- * entity's first key, and removes it after the last, unless a key has failed. So each backend can keep the
- * marks, a backup carries them, and a user can remove one like any key.
+ * entity's first key, and removes it after the last, unless a key has failed or a host has used the source.
+ * So each backend can keep the marks, a backup carries them, and a user can remove one like any key.
  */
 import { shared } from '../../../../core/copies.ts';
 import { OptionsError } from '../../../../core/errors.ts';
@@ -19,14 +19,27 @@ export const keeperOfMarks = (storage: Storage): Storage => unwrappedOf(storage)
 /** The keepers of marks into which this program copies now. */
 export const copyTargets = shared('storage.copyTargets', () => new WeakSet<Storage>());
 
-export async function setCopyMark(keeper: Storage, entity: string, isSet: boolean): Promise<void> {
+/**
+ * The value of a mark, which hosts ignore. `trial` says that all of the entity's keys have come from a source
+ * in use, so the next copy deletes them first.
+ */
+export type CopyMark = true | 'trial';
+
+/** Returns the new value. @param change - gets the old value. Undefined is no mark */
+export async function changeCopyMark(
+  keeper: Storage,
+  entity: string,
+  change: (old: unknown) => CopyMark | undefined,
+): Promise<CopyMark | undefined> {
   const key = `${COPY_MARKS}/${entity}`;
-  const { token } = await keeper.open(key);
-  await (isSet ? keeper.save(key, true, token, { shard: 0, alarm: undefined }) : keeper.remove(key, token));
+  const { state, token } = await keeper.open(key);
+  const mark = change(state);
+  await (mark ? keeper.save(key, mark, token, { shard: 0, alarm: undefined }) : keeper.remove(key, token));
+  return mark;
 }
 
 export const unfinishedCopy = (entity: string, place = 'the storage'): OptionsError =>
   new OptionsError(
     'storage',
-    `a copy of ${entity} into ${place} has not finished, so states may be missing. If it was interrupted or keys have failed, stop the nodes, and run the same "beamish states copy" again. To do without the missing states, run: beamish states remove STORAGE ${COPY_MARKS}/${entity}`,
+    `a copy of ${entity} into ${place} has not finished, so states may be missing. If it was interrupted, keys have failed, or nodes used its source, stop the nodes, and run the same "beamish states copy" again. To do without the missing states, run: beamish states remove STORAGE ${COPY_MARKS}/${entity}`,
   );

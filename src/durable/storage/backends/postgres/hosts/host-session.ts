@@ -146,6 +146,15 @@ export class HostSession implements Session {
   }
 }
 
+/** It uses only the columns that each version of the schema has. */
+export async function hostRows(database: Database): Promise<HostRow[]> {
+  const rows = await database.look<{ host: StoredRow }>(
+    `SELECT jsonb_strip_nulls(to_jsonb(h)) || jsonb_build_object('ageMs', 1000 * extract(epoch FROM now() - renewed_at)) AS host
+      FROM ${database.schema}.hosts h`,
+  );
+  return rows.map(({ host }) => rowOf(host));
+}
+
 /** @param marks - of this node, if they are to be compared */
 function rowOf({ lease_ms, cookies, ...row }: StoredRow, marks?: readonly number[]): HostRow {
   return {
