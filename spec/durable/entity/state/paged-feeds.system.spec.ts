@@ -63,7 +63,7 @@ describe.each([false, true])('feed.read() with paged: %s', (paged) => {
     await lab.push(1, 400);
     const positions = (await lab.entries()).map(({ position }: Any) => position);
     const at = (number: number) => positions[number - 101];
-    const cases: [object | undefined, number[]][] = [
+    const cases: [options: object | undefined, events: number[], missed?: number][] = [
       [undefined, range(101, 400)],
       [{ limit: 2 }, [399, 400]],
       [{ limit: 0 }, []],
@@ -76,18 +76,18 @@ describe.each([false, true])('feed.read() with paged: %s', (paged) => {
       [{ after: at(200), before: at(204) }, [201, 202, 203]],
       [{ after: 200, before: 204, limit: 2 }, [201, 202]],
       [{ after: 204, before: 200 }, []],
-      [{ after: 5, limit: 1 }, [101]],
+      [{ after: 5, limit: 1 }, [101], 95],
       [{ before: at(103), limit: 50 }, [101, 102]],
       [{ before: at(101) }, []],
       [{ before: 9_999, limit: 1 }, [400]],
       [{ after: at(400) }, []],
-      [{ after: '400@lost', limit: 1 }, [101]],
+      [{ after: '400@lost', limit: 1 }, [101], 1],
     ];
     for (const _ of ['warm', 'cold']) {
-      for (const [options, events] of cases)
-        expect([options, await lab.entries(options)]).toMatchObject([
+      for (const [options, events, missed] of cases)
+        expect([options, await lab.entries(options)]).toEqual([
           options,
-          events.map((event) => ({ event, position: at(event) })),
+          events.map((event) => ({ event, position: at(event), missed })),
         ]);
       await lab.restart();
     }
