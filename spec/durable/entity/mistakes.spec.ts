@@ -233,6 +233,31 @@ describe('an entity', () => {
     expect(`${cluster.timeline}`).toMatch(/clock\/x .*"alarm".*self\.onAlarm.*\[ALARM_FAILED\]/);
   });
 
+  it('with onSave keeps its process while an alarm without a handler is retried', async () => {
+    let starts = 0;
+    const Clock = entity('clock', { idleTimeout: 600_000 }, (self: EntitySelf) => {
+      starts += 1;
+      self.onSave(() => null);
+      return { plan: () => self.alarm({ in: 100 }) };
+    });
+    const storage = memory();
+    const a = await cluster.start(A, { entities: [Clock], storage });
+    await cluster.run(a.call(Clock('x'), 'plan'));
+    await cluster.advance(20_000);
+    expect(starts).toBe(1);
+    expect(`${cluster.timeline}`).toMatch(/clock\/x .*self\.onAlarm.*\[ALARM_FAILED\]/);
+
+    await cluster.run(a.stop());
+    const rung: string[] = [];
+    const Fixed = entity('clock', (self: EntitySelf) => {
+      self.onAlarm((name) => void rung.push(name));
+      return {};
+    });
+    await cluster.start(B, { entities: [Fixed], storage });
+    await cluster.advance(120_000);
+    expect(rung).toEqual(['alarm']);
+  });
+
   it.each(['user', 'logger', 'pg'])(
     'can be called %s, although each node has a process of this name',
     async (name) => {

@@ -110,6 +110,10 @@ export class KeyAlarms {
     this.#onAlarm = handler;
   }
 
+  get hasHandler(): boolean {
+    return this.#onAlarm !== undefined;
+  }
+
   has(name: string): boolean {
     return this.#alarms?.timeOf(name) !== undefined;
   }

@@ -340,7 +340,7 @@ export class SavedState implements KeyState, SelfOwner, AlarmRunner, DeathStore,
 
   /**
    * With a storage, a failure ends the process, which undoes what the handler has changed. Without one, the
-   * process goes on, because its whole state would be lost.
+   * process goes on, because its whole state would be lost. It also goes on if there is no handler to undo.
    */
   async ring(name: string): Promise<void> {
     const { process } = this.life;
@@ -354,8 +354,8 @@ export class SavedState implements KeyState, SelfOwner, AlarmRunner, DeathStore,
     try {
       await this.alarms.callHandler(name);
     } catch (error) {
-      if (this.owner.storage !== undefined || process.exit !== undefined || isOwnExit(process, error))
-        throw error;
+      const mustUndo = this.owner.storage !== undefined && this.alarms.hasHandler;
+      if (mustUndo || process.exit !== undefined || isOwnExit(process, error)) throw error;
       this.alarms.repeat(name, error);
       return;
     }
