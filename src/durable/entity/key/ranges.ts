@@ -48,7 +48,7 @@ export function outsideOf(gaps: readonly Bounds[], { from, to }: Bounds): Bounds
 
 /** The first byte of the lowest value of each type, in their order. */
 const TYPES = [false, 0, 0n, new Date(0), '', []].map((value) => encodeValue(value)!.slice(0, 2));
-const DATE = encodeValue(new Date(0))!.slice(0, 2);
+const BIGINT = encodeValue(0n)!.slice(0, 2);
 
 /** A part of the order whose values have another type than a bound. */
 export interface OtherType extends Bounds {
@@ -57,22 +57,29 @@ export interface OtherType extends Bounds {
 
 /** Returns the parts of the order that these bounds cannot be compared with. `null` is in none of them. */
 export function otherTypes(from: unknown, to: unknown): OtherType[] {
-  // `from: 0` means all dates, also those in strings, because each of them is sorted above it.
-  return [...unlike('from', from === 0 && typeof to === 'string' ? '' : from), ...unlike('to', to)];
+  return [...unlike('from', from), ...unlike('to', to)];
+}
+
+/** A bound that stands for no limit, as `from: 0` and `to: '\uffff'` do, suits each type that it keeps. */
+function isOpenEnd(option: OtherType['option'], value: unknown): boolean {
+  if (typeof value === 'string') return option === 'from' ? value === '' : value.codePointAt(0)! >= 0xffff;
+  return option === 'from' && !Array.isArray(value) && Number(value) <= 0;
 }
 
 function unlike(option: OtherType['option'], bound: unknown): OtherType[] {
   return [{ start: '', value: bound }, ...elementsOf(bound)].flatMap(({ start, value }) => {
     if (value === null || value === undefined) return [];
-    const own = TYPES.findLast((type) => type <= encodeValue(value)!)!;
-    const isWanted = (type: Ordered): boolean =>
-      type === own || (type === DATE && option === 'from' && value === 0);
-    const parts: OtherType[] = [];
-    for (const [at, type] of TYPES.entries()) {
-      if (isWanted(type)) continue;
-      const from = parts.at(-1)?.to === start + type ? parts.pop()!.from : start + type;
-      parts.push({ option, from, to: start + (TYPES[at + 1] ?? ALL.to) });
-    }
-    return parts;
+    const own = TYPES.findLastIndex((type) => type <= encodeValue(value)!);
+    const below = { option, from: start + TYPES[0], to: start + TYPES[own] };
+    const above = { option, from: start + (TYPES[own + 1] ?? ALL.to), to: start + ALL.to };
+    const parts = isOpenEnd(option, value) ? [option === 'from' ? below : above] : [below, above];
+    // All bigints are sorted above a number, also those that are less.
+    if (parts.length === 1 && Number.isFinite(value))
+      parts.push({
+        option,
+        from: start + BIGINT,
+        to: start + encodeValue(BigInt(Math.ceil(value as number))),
+      });
+    return parts.filter(({ from, to }) => from < to);
   });
 }

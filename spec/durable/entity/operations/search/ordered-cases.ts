@@ -80,7 +80,12 @@ function deciding(value: unknown, bound: unknown): [unknown, unknown, number?] {
 function isComparable(value: unknown, bound: unknown, isFrom: boolean): boolean {
   const [own, other] = deciding(value, bound);
   if ((own ?? null) === null || (other ?? null) === null) return true;
-  return kindOf(own) === kindOf(other) || (isFrom && other === 0 && own instanceof Date);
+  if (kindOf(own) === kindOf(other)) return true;
+  if (kindOf(own) > kindOf(other) !== isFrom || Array.isArray(other)) return false;
+  if (typeof other === 'string') return isFrom ? other === '' : pointsOf(other)[0]! >= 0xffff;
+  return (
+    isFrom && Number(other) <= 0 && !(typeof own === 'bigint' && typeof other === 'number' && own < other)
+  );
 }
 
 function isBelowByNull(value: unknown, from: unknown, to: unknown): boolean {
@@ -98,9 +103,7 @@ function expected(model: Map<string, ItemState>, { where, orderBy, from, to, rev
   const isFixed = orderBy !== undefined && orderBy in where;
   const values = isFixed ? [where[orderBy]] : matching.map(([, state]) => sortedBy(state));
   if (orderBy === 'status') values.push('new');
-  const lowest = from === 0 && typeof to === 'string' ? '' : from;
-  if (!values.every((one) => isComparable(one, lowest, true) && isComparable(one, to, false)))
-    return undefined;
+  if (!values.every((one) => isComparable(one, from, true) && isComparable(one, to, false))) return undefined;
   const rows = matching
     .filter(([, state]) => isFixed || !isBelowByNull(sortedBy(state), from, to))
     .filter(([, state]) => from === undefined || compare(sortedBy(state), from) >= 0)

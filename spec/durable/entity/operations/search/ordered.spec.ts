@@ -84,7 +84,9 @@ it('a bound of another type than the default of its field is refused', async () 
   );
   expect(await errorOf(new Date(0), { to: '1970' })).toContain('"1970"');
   expect(await errorOf(0, { to: new Date(1) })).toContain('cannot compare');
-  expect(await errorOf(0n, { from: 0 })).toContain('cannot compare');
+  expect(await errorOf(0n, { from: 1 })).toContain('cannot compare');
+  expect(await errorOf(-1n, { from: 0 })).toContain('cannot compare');
+  expect(await errorOf(false, { from: 0 })).toContain('cannot compare');
   expect(await errorOf([0, ''], { from: ['5'] })).toContain('cannot compare');
   expect(await errorOf([0, ''], { from: [5], to: [6, 'a', 1] })).toBe('');
   expect(await errorOf(new Date(0), { from: null, to: new Date(1) })).toBe('');
@@ -93,6 +95,24 @@ it('a bound of another type than the default of its field is refused', async () 
   expect(await errorOf(false, { from: true })).toBe('');
   expect(await errorOf(null, { from: 1 })).toBe('');
 });
+
+it.each<[unknown, object]>([
+  ['a', { from: 0 }],
+  ['a', { from: new Date(0) }],
+  [0n, { from: 0, to: 5n }],
+  [-5n, { from: Number.NEGATIVE_INFINITY }],
+  [new Date(5), { from: -1 }],
+  [['open', 1], { from: 0 }],
+  [['open', 'a'], { from: ['open', 0], to: ['open', 'b'] }],
+  [['open', 5], { from: ['open', 0], to: ['open', '\uffff'] }],
+])(
+  'a bound of another type that stands for no limit keeps %o and leaves out null: %o',
+  async (at, bounds) => {
+    const node = await startWith(memory(), Item);
+    await setItems(node, openAt({ set: at, unset: null }));
+    expect(await keysOf(node.entityStates(Item, { ...OPEN, ...bounds }))).toEqual(['set']);
+  },
+);
 
 it('a limit of 0 gives an empty page', async () => {
   const node = await startWith(memory(), Item);
