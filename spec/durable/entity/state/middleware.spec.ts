@@ -52,6 +52,11 @@ const Vault = entity('vault', { state: { box: box(), opened: 0 } }, (self) => {
       throw new ReplyError('locked', { data: new View(self.state.box) });
     },
     serve: () => waiting.shift()?.reply(self.state.box),
+    serveAndFail() {
+      const deferred = waiting.shift()!;
+      deferred.reply(self.state.box);
+      deferred.fail(new Error('too late'));
+    },
     state: () => self.state,
   };
 });
@@ -176,4 +181,10 @@ it.each(['an entity with onSave', 'a global name'])('middleware changes a copy f
   expect(await cluster.run(vault.open())).toEqual(REDACTED);
   expect((await cluster.run(vault.refuse().catch((error) => error))).data).toEqual(REDACTED);
   expect(await cluster.run(vault.state())).toEqual(box());
+});
+
+it('the first outcome of a deferred reply counts, although it must pass the middleware', async () => {
+  const { cluster, vault } = await vaultWith(async (_, next) => ({ ...((await next()) as object) }));
+  const [answer] = await cluster.run(Promise.all([vault().later(), vault().serveAndFail()]));
+  expect(answer).toEqual(box());
 });

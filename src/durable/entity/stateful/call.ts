@@ -116,6 +116,8 @@ export class Call implements MethodCall {
   #filter: AnswerFilter | undefined;
   /** Set if the middleware has got a stand-in. */
   #late: LateAnswer | undefined;
+  /** Set when a deferred outcome has left the gate. No other may overtake it while it is in middleware. */
+  #hasSentLate = false;
   /** The state when the middleware got an object that cannot be copied, and may lead into that state. */
   #exposed: Shadow | undefined;
 
@@ -460,7 +462,7 @@ export class Call implements MethodCall {
    */
   #dropFor({ fail }: Deferred): (reason: unknown) => void {
     return (reason) => {
-      if (reason !== undefined && !this.#isRepeatable) fail(reason);
+      if (reason !== undefined && !this.#isRepeatable && !this.#hasSentLate) fail(reason);
     };
   }
 
@@ -481,12 +483,14 @@ export class Call implements MethodCall {
     const reason = isUnsendable ? unsendableReason(error) : reasonForCaller(error);
     const send = (): void => {
       if (error instanceof ReplyError) this.#noteProgress();
-      fail(reason);
+      if (!this.#hasSentLate) fail(reason);
     };
     return { send, drop };
   }
 
   #sendLate(outcome: Outcome, { reply, fail }: Deferred): void {
+    if (this.#hasSentLate) return;
+    this.#hasSentLate = true;
     const filter = this.#caller?.settled ? undefined : this.#lateFilter;
     if (filter !== undefined && isAnswering(outcome)) filter(() => resultOf(outcome)).then(reply, fail);
     else if ('value' in outcome) reply(outcome.value);
