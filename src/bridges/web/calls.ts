@@ -1,5 +1,6 @@
 /** The calls of one browser: it checks each, and makes it. */
 
+import { hash } from 'node:crypto';
 import { CallTimeoutError, ReplyError } from '../../core/errors.ts';
 import { type CallContext, inContext } from '../../core/platform/call-context.ts';
 import type { TraceContext } from '../../core/platform/tracing.ts';
@@ -20,7 +21,7 @@ import {
   ticketIn,
 } from '../../core/process/index.ts';
 import type { Tuple } from '../../core/term/tuple.ts';
-import type { Failure, Marks } from '../browser/protocol.ts';
+import { type Failure, type Marks, toJson } from '../browser/protocol.ts';
 import { inTime } from './admission.ts';
 import { FailedCheck, NO_METHOD, NO_STATE, OVERLOAD, Refusal, tooFast, tooManyCalls } from './failures.ts';
 import { type CallMessage, read } from './messages.ts';
@@ -51,6 +52,14 @@ interface Request {
 }
 
 const requestOf = ([, , actor, key, method, args]: CallMessage): Request => ({ actor, key, method, args });
+
+/** Bytes count by their own hash, which is much faster than their text. Receipts store the result. */
+function hashOfRequest({ method, args }: Request): string {
+  const parts: Uint8Array[] = [];
+  const json = toJson([method, args], parts);
+  const text = JSON.stringify([json, parts.map((part) => hash('sha256', part))]);
+  return hash('sha256', text, 'base64').slice(0, 16);
+}
 
 /** Any arithmetic makes NaN of these. */
 const isNoValue = (value: unknown): boolean => value === undefined || Number.isNaN(value);
@@ -144,6 +153,8 @@ export class Calls {
     }
     // With keys of its own, a user can neither read the answers of others, nor use up their keys.
     const once = given && Once.of(`page ${JSON.stringify([userId])}`, ...given, system.clock.nowMs());
+    // With the key of another call, a page could get an answer that middleware hides from that call.
+    if (once?.isExplicit === false) once.callHash = hashOfRequest(request);
     // The entity keeps the receipt of such a call longer, so the first attempt has an age too.
     const ageMs = message[9]?.ageMs ?? (once?.isExplicit ? 0 : undefined);
     if (once && ageMs !== undefined) once.sinceMs = system.clock.wallMs() - ageMs;

@@ -3,7 +3,7 @@
  * answers a repetition from its receipt (`entity/state/`).
  *
  * Between nodes, the request is `{'$beamish:once', Id, KeepMs, IsExplicit, Request}`, and a browser's call
- * may have `SinceMs, Lingers` at its end. A send of an outbox and a `call()` of a task are
+ * may have `SinceMs, Lingers, CallHash` at its end. A send of an outbox and a `call()` of a task are
  * `{'$beamish:durable', Id, KeepMs, Durable, Request}`.
  */
 import { hash } from 'node:crypto';
@@ -60,6 +60,11 @@ export class Once {
   sinceMs: number | undefined;
   /** For a browser's call: whether the receipt of each earlier attempt lingers (see `Keyed`). */
   lingers = false;
+  /**
+   * For a browser's `retry`, whose key the page chooses: the hash of the method and of the arguments as they
+   * were sent, because a schema may give each attempt other defaults. Empty for any other call.
+   */
+  callHash = '';
 
   constructor(id: string, keepMs: number, isExplicit: boolean, nowMs: number) {
     this.id = id;
@@ -83,7 +88,7 @@ export class Once {
 
   /** Returns the key of a request, if it has one, and the request without it. */
   static unwrap(request: unknown, nowMs: number): readonly [Once | undefined, unknown] {
-    const [form, id, keepMs, detail, inner, sinceMs, lingers] =
+    const [form, id, keepMs, detail, inner, sinceMs, lingers, callHash] =
       request instanceof Tuple ? request.elements : [];
     const isDurable = form === DURABLE && Number.isFinite((detail as Partial<Durable> | undefined)?.sinceMs);
     const isOnce = isDurable || (form === ONCE && typeof detail === 'boolean');
@@ -92,13 +97,15 @@ export class Once {
     if (isDurable) once.durable = detail as Durable;
     if (typeof sinceMs === 'number') once.sinceMs = sinceMs;
     once.lingers = lingers === true;
+    if (typeof callHash === 'string') once.callHash = callHash;
     return [once, inner];
   }
 
   wrap(request: unknown): Tuple {
     this.isUnseen = false;
-    const { id, keepMs, durable, isExplicit, sinceMs, lingers } = this;
-    if (sinceMs !== undefined) return tuple(ONCE, id, keepMs, isExplicit, request, sinceMs, lingers);
+    const { id, keepMs, durable, isExplicit, sinceMs, lingers, callHash } = this;
+    if (sinceMs !== undefined || callHash !== '')
+      return tuple(ONCE, id, keepMs, isExplicit, request, sinceMs, lingers, callHash);
     return tuple(durable === undefined ? ONCE : DURABLE, id, keepMs, durable ?? isExplicit, request);
   }
 }

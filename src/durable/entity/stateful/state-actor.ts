@@ -242,12 +242,13 @@ export class StateActor extends ActorBehaviour implements CallOwner {
     // If a write fails, the next process of the key gets such a call. A call without a key would fail.
     const isRepeatable = true;
     try {
-      // The hash detects the reuse of a key for another call, which only a key of the user allows.
-      const hash = once.durable ? UNHASHED : once.isExplicit ? hashOfCall(name, args) : '';
+      // The hash detects the reuse of a key for another call, which only a key of a user or page allows.
+      const hash = once.durable ? UNHASHED : once.isExplicit ? hashOfCall(name, args) : once.callHash;
       if (receipt !== undefined && (receipt.expiresMs ?? receipt.untilMs) > nowMs) {
-        // A deploy may have changed the arguments of a task's `call()`.
-        const isSame =
-          hash === UNHASHED || receipt.call === hash || receipt.call === earlierHashOfCall(name, args);
+        // A deploy may have changed the arguments of a task's `call()`. An attempt of `retry` has no hash if
+        // it comes from a node, or through a server of an earlier release.
+        const isTrusted = hash === UNHASHED || hash === '' || (!once.isExplicit && receipt.call === '');
+        const isSame = isTrusted || receipt.call === hash || receipt.call === earlierHashOfCall(name, args);
         const call = new Call(this, caller, isRepeatable);
         return [call, () => call.shown(this.#repeat(caller, receipt, isSame))];
       }
