@@ -19,15 +19,19 @@ import type { TermIndex } from './term-index.ts';
 export class DamagedError extends Error {
   /** Set if the command must not add `beamish states put --repair`: the message has it, or better advice. */
   declare namesRepair?: true;
+  /** Set if the value only lacks room in the heap. It may be sound, so nothing may replace it unasked. */
+  declare isTooLarge?: true;
 }
 
 const advising = (message: string, cause: unknown): DamagedError =>
   Object.assign(new DamagedError(message, { cause }), { namesRepair: true } as const);
 
-/** Returns the error for a value that has not fit into the heap. The value may well be sound. */
+/** Returns the error for a value that has not fit into the heap. */
 export const ifTooLarge = (what: string, cause: unknown): DamagedError | undefined =>
   cause instanceof LimitError && cause.limit === 'max-old-space-size'
-    ? advising(`${what} does not fit into the heap. Raise --max-old-space-size`, cause)
+    ? Object.assign(advising(`${what} does not fit into the heap. Raise --max-old-space-size`, cause), {
+        isTooLarge: true,
+      } as const)
     : undefined;
 
 export const damagedKey = (key: string, place: string, cause: unknown, part = 'the state'): DamagedError =>

@@ -26,7 +26,7 @@ export async function openFieldRecord(storage: Storage, entity: string, clock: C
   const keeper = limited(keeperOfMarks(storage), clock);
   const { state, token } = await keeper.open(key).catch(async (error: unknown) => {
     const discard = inspectionOf(storage)?.discard;
-    if (!(error instanceof DamagedError) || discard === undefined) throw error;
+    if (!(error instanceof DamagedError) || error.isTooLarge || discard === undefined) throw error;
     await discard(key);
     return await keeper.open(key);
   });
