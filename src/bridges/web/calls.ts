@@ -154,7 +154,7 @@ export class Calls {
     // With keys of its own, a user can neither read the answers of others, nor use up their keys.
     const once = given && Once.of(`page ${JSON.stringify([userId])}`, ...given, system.clock.nowMs());
     // With the key of another call, a page could get an answer that middleware hides from that call.
-    if (once?.isExplicit === false) once.callHash = hashOfRequest(request);
+    if (once) once.callHash = hashOfRequest(request);
     // The entity keeps the receipt of such a call longer, so the first attempt has an age too.
     const ageMs = message[9]?.ageMs ?? (once?.isExplicit ? 0 : undefined);
     if (once && ageMs !== undefined) once.sinceMs = system.clock.wallMs() - ageMs;

@@ -4,7 +4,7 @@
  * When a run has started, the page gets a signed ticket. After a lost connection, it sends its call again
  * with that ticket. The call passes the checks, and then only waits: the method does not run again.
  */
-import { awaitRun, FILTERED, type Once, ticketIn } from '../../core/process/index.ts';
+import { awaitRun, type Once, partsOfTicket, textOfTicket, ticketIn } from '../../core/process/index.ts';
 import type { Tuple } from '../../core/term/tuple.ts';
 import { toJson } from '../browser/protocol.ts';
 import { Leaving, Refusal } from './failures.ts';
@@ -14,7 +14,7 @@ import type { Page } from './page.ts';
 /** Without an id, it stands for the idempotency key of the call, whose id would tell the user's id. */
 const RUN = 'run_';
 
-const isOfKey = (position: string): boolean => position === RUN || position === RUN + FILTERED;
+const isOfKey = (position: string): boolean => partsOfTicket(position.slice(RUN.length)).callId === '';
 
 export class Runs {
   readonly #page: Page;
@@ -32,7 +32,7 @@ export class Runs {
   #subjectOf([, , actor, key, method, args]: CallMessage, position: string, once: Once | undefined): string {
     const subject: unknown[] = [RUN, this.#page.options.userId, actor, key, method];
     if (isOfKey(position)) subject.push(once?.id);
-    if (position.startsWith(RUN + FILTERED)) subject.push(toJson(args));
+    if (partsOfTicket(position.slice(RUN.length)).isFiltered) subject.push(toJson(args));
     return JSON.stringify(subject);
   }
 
@@ -60,8 +60,8 @@ export class Runs {
     const [, id, , , method] = message;
     const { system, tickets, context } = this.#page.options;
     const ticket = ticketIn(handle)!;
-    const mark = ticket.startsWith(FILTERED) ? FILTERED : '';
-    const position = RUN + (ticket.slice(mark.length) === once?.id ? mark : ticket);
+    const parts = partsOfTicket(ticket);
+    const position = RUN + (parts.callId === once?.id ? textOfTicket({ ...parts, callId: '' }) : ticket);
     signal.throwIfAborted();
     this.#page.send(['started', id, tickets.issue(this.#subjectOf(message, position, once), position)]);
     if (this.#isLeaving) throw new Leaving();

@@ -194,12 +194,13 @@ export {
   AWAIT_RUN,
   awaitArgs,
   awaitRun,
-  FILTERED,
   FORGOTTEN,
   OWN_METHOD,
   PASSES_RUNS,
+  partsOfTicket,
   RUN_POSITION,
   STUCK,
+  textOfTicket,
   ticketIn,
 } from './runs.ts';
 export { Self } from './self.ts';

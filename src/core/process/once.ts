@@ -61,7 +61,7 @@ export class Once {
   /** For a browser's call: whether the receipt of each earlier attempt lingers (see `Keyed`). */
   lingers = false;
   /**
-   * For a browser's `retry`, whose key the page chooses: the hash of the method and of the arguments as they
+   * For a browser's call, whose key the page chooses: the hash of the method and of the arguments as they
    * were sent, because a schema may give each attempt other defaults. Empty for any other call.
    */
   callHash = '';

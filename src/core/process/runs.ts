@@ -9,6 +9,9 @@
  *
  * If a ticket begins with `FILTERED`, the result must pass the host's middleware. `AWAIT_RUN` then also gets
  * the method and the arguments of the first call, and its context.
+ *
+ * A page can use an idempotency key again once its receipt has expired, and keep the old ticket. So the
+ * ticket of a page's key also has the hash of its call, and gives the result of no other call.
  */
 import { ExitError } from '../errors.ts';
 import { type CallContext, inContext } from '../platform/call-context.ts';
@@ -25,12 +28,30 @@ export const OWN_METHOD = '$beamish:';
 export const AWAIT_RUN = `${OWN_METHOD}await`;
 export const RUN_POSITION = 'run:';
 /** No id of a call begins with it, and a browser's ticket may contain it. */
-export const FILTERED = '@';
+const FILTERED = '@';
 export const STUCK = atom('stuck');
 export const FORGOTTEN = atom('forgotten');
 
 /** For a caller that waits for the run by itself. */
 export const PASSES_RUNS: PlainCallOptions = { relays: true, passesRuns: true };
+
+export interface Ticket {
+  readonly isFiltered: boolean;
+  /** The `call` that the receipt must have. Empty if any will do. */
+  readonly call: string;
+  readonly callId: string;
+}
+
+/** No id of a call has two `@` after 24 hexadecimal digits. */
+const TICKET = /^(@?)(?:([\da-f]{24})@@)?(.*)$/s;
+
+export const textOfTicket = ({ isFiltered, call, callId }: Ticket): string =>
+  (isFiltered ? FILTERED : '') + (call && `${Buffer.from(call, 'base64').toString('hex')}@@`) + callId;
+
+export function partsOfTicket(text: string): Ticket {
+  const [, mark, call = '', callId] = TICKET.exec(text)!;
+  return { isFiltered: mark !== '', call: Buffer.from(call, 'hex').toString('base64'), callId: callId! };
+}
 
 /** Returns undefined if the answer is no run. */
 export function ticketIn(answer: unknown): string | undefined {

@@ -380,7 +380,10 @@ export class Call implements MethodCall {
     // A parent gets the outcome later, through the outbox. A client reads it from a stream. Without a
     // `callId`, nobody waits for it.
     if (this.#sender === 'parent') return STARTED;
-    return callId && callers.streams.follow(callId, this.#lateFilter);
+    if (!callId) return callId;
+    // A server of an earlier release sends no hash, and could not read one in a ticket.
+    const isOfPage = this.#caller instanceof PendingCall && Boolean(this.#caller.once?.callHash);
+    return callers.streams.follow(callId, (isOfPage && callers.find(callId)?.call) || '', this.#lateFilter);
   }
 
   /** Called after the undo. A `ReplyError` is a deliberate answer, and any other error is a failure. */

@@ -6,7 +6,7 @@
 
 import type { Method } from '../../../core/actor/behaviour.ts';
 import { activeContext } from '../../../core/platform/call-context.ts';
-import { AWAIT_RUN, FILTERED, methodOf, PendingCall } from '../../../core/process/index.ts';
+import { AWAIT_RUN, methodOf, PendingCall, partsOfTicket } from '../../../core/process/index.ts';
 import type { Question } from '../../storage/formats/stored-sends.ts';
 import { GRANTED, LIMITER_MESSAGES } from '../limiters/index.ts';
 import type { Outbox, SystemMessages } from '../outbox/index.ts';
@@ -51,13 +51,14 @@ function followRun(
   method?: string,
   ...args: unknown[]
 ): unknown {
-  if (!String(ticket).startsWith(FILTERED)) return callers.streams.follow(String(ticket));
+  const { isFiltered, call, callId } = partsOfTicket(String(ticket));
+  if (!isFiltered) return callers.streams.follow(callId, call);
   if (method === undefined)
     throw new TypeError(
       "the run's result must pass aroundCall, which needs the first call. Upgrade the caller",
     );
   const filter = filterFor(life.process, String(method), args, activeContext());
-  return callers.streams.follow(ticket.slice(FILTERED.length), filter);
+  return callers.streams.follow(callId, call, filter);
 }
 
 /** The outbox's rules for these messages, by the name of the method. */

@@ -75,7 +75,7 @@ export class Callers {
       parts.write({ ...receipt, outcome: 'begun', value: HAS_RUN, ...held });
     }
     // After the write, so that the streams wait until the receipt is durable.
-    this.streams.ended(callId, outcome);
+    this.streams.ended(callId, call, outcome);
   }
 
   /**

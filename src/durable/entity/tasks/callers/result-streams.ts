@@ -6,7 +6,6 @@
  */
 import { ExitError } from '../../../../core/errors.ts';
 import {
-  FILTERED,
   FORGOTTEN,
   Follower,
   RESUMES,
@@ -15,6 +14,7 @@ import {
   RUN_POSITION,
   replyFrom,
   STUCK,
+  textOfTicket,
 } from '../../../../core/process/index.ts';
 import { copyOf } from '../../../../core/term/copy.ts';
 import { tuple } from '../../../../core/term/tuple.ts';
@@ -30,15 +30,24 @@ class ResultStream extends Follower<unknown> implements Resumable {
   /** The reader opens the stream again even after `self.remove()`, because the receipt outlasts that. */
   readonly outlivesRemoval = true;
   readonly position: string;
+  /** As in `Ticket`. */
+  readonly call: string;
   readonly #closed: () => void;
   readonly #filter: AnswerFilter | undefined;
   #isGiven = false;
   #ending: Outcome | undefined;
 
-  constructor(address: string, callId: string, filter: AnswerFilter | undefined, closed: () => void) {
+  constructor(
+    address: string,
+    callId: string,
+    call: string,
+    filter: AnswerFilter | undefined,
+    closed: () => void,
+  ) {
     super();
     this[RESUMES] = address;
-    this.position = RUN_POSITION + (filter === undefined ? callId : FILTERED + callId);
+    this.position = RUN_POSITION + textOfTicket({ isFiltered: filter !== undefined, call, callId });
+    this.call = call;
     this.#filter = filter;
     this.#closed = closed;
   }
@@ -100,9 +109,9 @@ export class ResultStreams {
   }
 
   /** The handler of `AWAIT_RUN`. It does not await the receipt, so the key's next message need not wait. */
-  follow(callId: string, filter?: AnswerFilter): ResultStream {
+  follow(callId: string, call: string, filter?: AnswerFilter): ResultStream {
     const streams = this.#streams.get(callId) ?? new Set();
-    const stream: ResultStream = new ResultStream(this.#parts.fullKey, callId, filter, () => {
+    const stream: ResultStream = new ResultStream(this.#parts.fullKey, callId, call, filter, () => {
       if (streams.delete(stream) && streams.size === 0) this.#streams.delete(callId);
     });
     this.#streams.set(callId, streams.add(stream));
@@ -118,13 +127,12 @@ export class ResultStreams {
     if (receipt === null) return;
     if (receipt === undefined) this.#callers.confirmUnknown();
     const outcome = receipt && outcomeIn(receipt);
-    const why = `its run in ${this.#parts.fullKey} has ended, and the result is no longer kept. Without an idempotencyKey, it stays for ten minutes`;
-    this.#give(callId, () => (outcome === undefined ? this.#failure(FORGOTTEN, why) : endingOf(outcome)));
+    this.#give(callId, () => (outcome === undefined ? this.#forgotten() : endingOf(outcome)), receipt?.call);
   }
 
   /** Call this after the run's receipt has been added to the next write. */
-  ended(callId: string, outcome: RunOutcome): void {
-    this.#give(callId, () => endingOf(outcome));
+  ended(callId: string, call: string, outcome: RunOutcome): void {
+    this.#give(callId, () => endingOf(outcome), call);
   }
 
   /** Called at the commit point at which a task has become stuck. */
@@ -141,11 +149,22 @@ export class ResultStreams {
     return { error: new ExitError(tuple(kind, why), this.#parts.fullKey, why) };
   }
 
-  /** Ends the streams of a call when the last commit point is durable. Each gets its own `ending()`. */
-  #give(callId: string, ending: () => Outcome): void {
+  #forgotten(): Outcome {
+    const why = `its run in ${this.#parts.fullKey} has ended, and the result is no longer kept. Without an idempotencyKey, it stays for ten minutes`;
+    return this.#failure(FORGOTTEN, why);
+  }
+
+  /**
+   * Ends the streams of a call when the last commit point is durable. Each gets its own `ending()`.
+   * @param call - as in the receipt. A stream that expects another one belongs to an earlier use of the id
+   */
+  #give(callId: string, ending: () => Outcome, call?: string): void {
     const streams = [...(this.#streams.get(callId) ?? [])];
     const send = (): void => {
-      for (const stream of streams) stream.give(ending());
+      for (const stream of streams) {
+        const isOwn = call === undefined || stream.call === '' || stream.call === call;
+        stream.give(isOwn ? ending() : this.#forgotten());
+      }
     };
     if (streams.length > 0) this.#parts.gate.pass({ send });
   }
