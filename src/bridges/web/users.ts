@@ -2,6 +2,7 @@
 import { hash } from 'node:crypto';
 import { isPlain, show, wrongOption } from '../../core/checks.ts';
 import { ConnectionError } from '../../core/errors.ts';
+import { delay } from '../../core/platform/wait.ts';
 import { At } from '../../core/process/index.ts';
 import { atom } from '../../core/term/atom.ts';
 import type { Runtime } from '../../runtime.ts';
@@ -103,7 +104,7 @@ async function disconnectAt(runtime: Runtime, node: string, identity: string): P
       return true;
     } catch {
       // Meanwhile, the watch repairs the connection, or learns that the node has ended.
-      await new Promise<void>((resolve) => clock.setTimeout(resolve, RETRY_MS));
+      await delay(clock, RETRY_MS);
     }
     if (!wasWatched || watch.hasParted(node)) return false;
     if (!watch.isWatched(node)) return true;
