@@ -221,7 +221,8 @@ export function statesCases(make: () => Storage, { isBuiltIn = true } = {}): voi
       onChanged();
       expect(await copying).toMatchObject({ conflicts: [], failed: [] });
       await expect(withNode(target, [Cart], async () => {})).rejects.toThrow('nodes used its source');
-      expect(await states(source).copy(target)).toEqual(done(3, 1));
+      expect((await states(source).copy(target)).conflicts).toEqual(['cart/ada', 'cart/bob']);
+      expect(await states(source).copy(target, { overwrite: true })).toEqual(done(1, 3));
       await withNode(target, [Cart, Till], async (node) => {
         expect(await node.call(Cart('ada'), 'items')).toEqual([...ADA.state.items, 'more']);
         expect(await node.call(Cart('bob'), 'items')).toEqual([]);

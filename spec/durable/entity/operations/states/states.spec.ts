@@ -201,6 +201,46 @@ describe('copy', () => {
     expect(await states(target).list('cart')).toContain('cart/own');
   });
 
+  describe('after a copy of a source in use', () => {
+    async function trial() {
+      const [source, target] = [files(newFolder()), files(newFolder())];
+      await states(await shop()).copy(source);
+      await withNode(source, [Cart], () => states(source).copy(target));
+      return { source, target };
+    }
+
+    it('keeps what has been written to the target since', async () => {
+      const { source, target } = await trial();
+      await states(target).put('cart/ada', { items: ['later'] });
+      await states(target).put('cart/new', { items: [] });
+      expect((await states(source).copy(target)).conflicts).toEqual(['cart/ada', 'cart/new']);
+      expect(await states(target).show('cart/ada')).toMatchObject({ state: { items: ['later'] } });
+      expect(await states(target).list('cart')).toContain('cart/new');
+      expect(await target.keys('beamish.copy')).toEqual(['cart']);
+    });
+
+    it('from another source keeps the keys, and the mark', async () => {
+      const [{ target }, other] = [await trial(), memory()];
+      await states(other).put('cart/new', { items: [] });
+      await states(other).copy(target);
+      expect(await states(target).list('cart')).toContain('cart/ada');
+      expect(await target.keys('beamish.copy')).toEqual(['cart']);
+    });
+
+    it('under a new name deletes with overwrite only what the source has removed', async () => {
+      const storage = files(newFolder());
+      await states(await shop()).copy(storage);
+      await states(storage).put('cart/old', { items: [] });
+      const rename = (overwrite) =>
+        states(storage).copy(storage, { entities: ['cart'], as: 'basket', overwrite });
+      await withNode(storage, [Cart], () => rename(false));
+      await states(storage).remove('cart/old');
+      expect(await rename(true)).toEqual(done(0, 3));
+      expect(await states(storage).list('basket')).toEqual(['basket/ada', `basket/${LONG_KEY}`]);
+      expect(await storage.keys('beamish.copy')).toEqual([]);
+    });
+  });
+
   it('of a memory() is complete, also beside its node', async () => {
     const [source, target] = [memory(), memory()];
     await withNode(source, [Cart, Till], (node) => fill(node).then(() => states(source).copy(target)));

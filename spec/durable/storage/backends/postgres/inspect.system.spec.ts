@@ -63,7 +63,7 @@ describe('states in PostgreSQL', needs('PostgreSQL'), () => {
     expect(await target.keys('beamish.copy')).toEqual(['cart']);
     await server.query(`INSERT INTO ${schema}.hosts (run, node, creation, entities, number, renewed_at)
       VALUES ('dead', 'dead@host', 1, '["cart"]', 7, now() - interval '1.5 s')`);
-    expect(await states(storageIn(schema)).copy(target)).toEqual(done(3, 1));
+    expect(await states(storageIn(schema)).copy(target)).toEqual(done(0, 4));
     expect(await target.keys('beamish.copy')).toEqual([]);
   });
 

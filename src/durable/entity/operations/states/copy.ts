@@ -2,8 +2,9 @@
  * Copies the values of keys. The target is marked meanwhile, and a second run compares the values.
  *
  * If a host uses the source, the keys are from different moments, so the marks of its entities stay. Such a
- * *trial* can hold keys that the source changes or removes later. So the next copy deletes its keys first,
- * unless the target had keys of that entity before, which are not ours to delete.
+ * *trial* can hold keys that the source changes or removes later. The next copy lists both as conflicts, and
+ * the mark stays until none is left. Only `overwrite` resolves them, because the target may have got data of
+ * its own since. If the target had keys of that entity before, it is no trial, and no copy deletes a key.
  */
 import { messageOf, OptionsError } from '../../../../core/errors.ts';
 import { entityOf } from '../../../storage/contract/reader.ts';
@@ -36,7 +37,8 @@ export interface CopyOptions {
   readonly as?: string | undefined;
   /**
    * Whether a different state in the target is replaced. A key with many rows, events or idempotency keys
-   * loses that state when their copy begins. @default false
+   * loses that state when their copy begins. After a copy of a source in use, it also deletes the keys that
+   * the source lacks, unless the target had keys of that entity before. @default false
    */
   readonly overwrite?: boolean | undefined;
   /** Called after each key. */
@@ -51,7 +53,7 @@ export interface CopyReport {
   readonly copied: number;
   /** How many keys the target had already, with the same value. */
   readonly unchanged: number;
-  /** The keys of the target that have another value, which was kept. */
+  /** The keys of the target that differ from the source, and were kept. */
   readonly conflicts: readonly string[];
   /** The keys of the source that could not be read, written or renamed. */
   readonly failed: readonly { readonly key: string; readonly error: string }[];
@@ -216,6 +218,18 @@ async function copyWatched(
     return [...changed, ...[...arrived.keys()].filter((one) => arrived.get(one) !== same.get(one))];
   };
 
+  /** Looks for the keys of a trial that the source does not have. */
+  const checkLeftovers = async (name: string): Promise<void> => {
+    const present = new SortedKeys();
+    await present.addAll(keysOf(target, name, singletons.has(name)));
+    await forEachKey(present, async (key) => {
+      await proceed();
+      if (await source.has(as === undefined ? key : entities![0] + key.slice(as.length))) return;
+      if (overwrite) await target.remove(key, await target.open(key, true));
+      else conflicts.push(key);
+    });
+  };
+
   // A file that has lost its key may belong to any of the entities.
   const suspects = hasNameless ? (entities?.map(renamed) ?? names) : [];
   const incomplete = new Set([...lacking.map(renamed), ...suspects]);
@@ -223,8 +237,6 @@ async function copyWatched(
     [...watch.seen.keys()].filter((one) => entities?.includes(one) ?? names.has(one));
   let used: string[] = [];
   await target.whileMarked(incomplete, async (trials) => {
-    for (const name of trials) await removeAll(target, keysOf(target, name, singletons.has(name)), proceed);
-    await target.mark(trials, true);
     const empty = new Set<string>();
     for (const name of names) if (await isEmpty(keysOf(target, name, singletons.has(name)))) empty.add(name);
     const markTrials = (some: readonly string[]): Promise<void> =>
@@ -235,6 +247,8 @@ async function copyWatched(
     // A trial is often interrupted.
     if (!source.isReadTwice) await markTrials(hosted());
     await forEachKey(keys, copyAndCount);
+    for (const name of trials) await checkLeftovers(name);
+    for (const key of conflicts) if (trials.includes(entityOf(key))) incomplete.add(entityOf(key));
     // The target's own record may accept code that has never met these keys.
     for (const entity of arrived.keys())
       await target.setFieldRecord(as ?? entity, await source.fieldRecord(entity));
@@ -252,7 +266,7 @@ async function copyWatched(
       ? [`${used[0]} has changed in ${source.place} during the copy`, 'Stop the changes']
       : [`${watch.seen.get(used[0]!)} hosts ${used[0]} in ${source.place}`, 'Stop the nodes'];
     target.warn(
-      `${why}, so the copied keys are from different moments, and nodes refuse ${used.map(renamed).join(', ')} in ${target.place}. ${cure}, and copy again`,
+      `${why}, so the copied keys are from different moments, and nodes refuse ${used.map(renamed).join(', ')} in ${target.place}. ${cure}, and copy again with --overwrite`,
     );
   }
   if (failed.length > 0)
@@ -277,19 +291,6 @@ async function* keysOf(access: Access, entity: string, isSingleton: boolean): As
 async function isEmpty(pages: AsyncIterable<string[]>): Promise<boolean> {
   for await (const page of pages) if (page.length > 0) return false;
   return true;
-}
-
-async function removeAll(
-  access: Access,
-  pages: AsyncIterable<string[]>,
-  proceed: () => Promise<void>,
-): Promise<void> {
-  const keys = new SortedKeys();
-  await keys.addAll(pages);
-  await forEachKey(keys, async (key) => {
-    await proceed();
-    await access.remove(key, await access.open(key, true));
-  });
 }
 
 /** Returns a value that awaits `pause` with each page. */

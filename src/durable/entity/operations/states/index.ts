@@ -83,8 +83,8 @@ export interface States {
    * and copy again.
    *
    * You can time a copy while nodes use the source, but it counts as unfinished, unless that is `memory()`.
-   * Stop them, and copy again, which replaces an entity's keys if the target had none before. With
-   * `copies()`, let no key change. The source's record of declared fields replaces that of the target.
+   * Stop them, and copy again with `overwrite`. With `copies()`, let no key change. The source's record of
+   * declared fields replaces that of the target.
    *
    * @throws OptionsError if the source has no state of one of the entities
    */

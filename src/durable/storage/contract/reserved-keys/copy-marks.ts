@@ -21,7 +21,7 @@ export const copyTargets = shared('storage.copyTargets', () => new WeakSet<Stora
 
 /**
  * The value of a mark, which hosts ignore. `trial` says that all of the entity's keys have come from a source
- * in use, so the next copy deletes them first.
+ * in use, so a later copy also looks for those that the source has removed.
  */
 export type CopyMark = true | 'trial';
 
