@@ -191,13 +191,18 @@ describe('copies()', () => {
 });
 
 describe('copy', () => {
-  it('keeps the keys that the target had before a copy of a source in use', async () => {
+  it('of a source in use leaves a target alone that has keys of the same entity', async () => {
     const [source, target] = [files(newFolder()), memory()];
     await states(await shop()).copy(source);
     await states(target).put('cart/own', {});
-    await withNode(source, [Cart], () => states(source).copy(target));
-    await expect(withNode(target, [Cart], async () => {})).rejects.toThrow('nodes used its source');
-    expect(await states(source).copy(target)).toEqual(done(0, 4));
+    await withNode(source, [Cart], () =>
+      expect(states(source).copy(target)).rejects.toThrow('has keys of cart already'),
+    );
+    expect([await states(target).list('cart'), await target.keys('beamish.copy')]).toEqual([
+      ['cart/own'],
+      [],
+    ]);
+    expect(await states(source).copy(target)).toEqual(done(4, 0));
     expect(await states(target).list('cart')).toContain('cart/own');
   });
 

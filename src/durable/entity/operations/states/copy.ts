@@ -4,7 +4,8 @@
  * If a host uses the source, the keys are from different moments, so the marks of its entities stay. Such a
  * *trial* can hold keys that the source changes or removes later. The next copy lists both as conflicts, and
  * the mark stays until none is left. Only `overwrite` resolves them, because the target may have got data of
- * its own since. If the target had keys of that entity before, it is no trial, and no copy deletes a key.
+ * its own since. A target that has keys of that entity already takes no trial, because no later copy could
+ * tell the two apart.
  */
 import { messageOf, OptionsError } from '../../../../core/errors.ts';
 import { entityOf } from '../../../storage/contract/reader.ts';
@@ -236,9 +237,16 @@ async function copyWatched(
   const hosted = (): string[] =>
     [...watch.seen.keys()].filter((one) => entities?.includes(one) ?? names.has(one));
   let used: string[] = [];
+  const empty = new Set<string>();
+  for (const name of names) if (await isEmpty(keysOf(target, name, singletons.has(name)))) empty.add(name);
+  for (const entity of source.isReadTwice ? [] : hosted()) {
+    const name = renamed(entity);
+    if (!empty.has(name) && !(await target.unfinished()).includes(name))
+      throw new Error(
+        `${watch.seen.get(entity)} hosts ${entity} in ${source.place}, and ${target.place} has keys of ${name} already, so nothing was copied. Stop the nodes, or copy into an empty storage`,
+      );
+  }
   await target.whileMarked(incomplete, async (trials) => {
-    const empty = new Set<string>();
-    for (const name of names) if (await isEmpty(keysOf(target, name, singletons.has(name)))) empty.add(name);
     const markTrials = (some: readonly string[]): Promise<void> =>
       target.mark(
         [...new Set(some.map(renamed))].filter((name) => empty.has(name)),

@@ -82,9 +82,9 @@ export interface States {
    * `conflicts` and `failed`. The copy of an entity with a failed key has not finished, so repair that key,
    * and copy again.
    *
-   * You can time a copy while nodes use the source, but it counts as unfinished, unless that is `memory()`.
-   * Stop them, and copy again with `overwrite`. With `copies()`, let no key change. The source's record of
-   * declared fields replaces that of the target.
+   * You can time a copy into an empty target while nodes use the source, but it counts as unfinished, unless
+   * the source is `memory()`. Stop them, and copy again with `overwrite`. With `copies()`, let no key change.
+   * The source's record of declared fields replaces that of the target.
    *
    * @throws OptionsError if the source has no state of one of the entities
    */
