@@ -490,6 +490,32 @@ describe.each(
     );
   });
 
+  it('an invoke starts with its input if upgrade adds the child that the log names', async () => {
+    const src = fromPromise(async ({ input }: any) => note(`paid ${input}`)());
+    const invoke = { id: 'b', src: 'pay', input: ({ context }: any) => context.seconds, onDone: 'end' };
+    await saveWith(order({}));
+    await deploy(
+      machine(waiting({}, { state: { invoke } }), { actors: { pay: src } }),
+      upgradeTo(() => ({ children: { b: { src: 'pay' } } })),
+    );
+    await snapshot();
+    await until(25);
+    expect(seen).toEqual(['paid 25 20', 'end 20']);
+  });
+
+  it.each([
+    ['is a machine', { src: 'kid' }],
+    ['needs the event', { src: idle, input: ({ event }: any) => event?.cents }],
+  ])('a child without a snapshot is refused if its invoke %s', async (_, invoke) => {
+    await saveWith(order({}));
+    const src = invoke.src === 'kid' ? 'kid' : 'xstate.invoke.0.order.open';
+    await deploy(
+      invokingAll({ id: 'b', ...invoke }),
+      upgradeTo(() => ({ children: { b: { src } } })),
+    );
+    await expect(snapshot()).rejects.toThrow('the child actor "b" has no snapshot');
+  });
+
   it('the log does not name an invoke that has finished', async () => {
     const logic = invokingAll({ src: finishing(10) }, { src: fromPromise(async () => 1) });
     await saveWith(logic);
@@ -587,6 +613,16 @@ describe.each(
         invoking('pay', {}, { pay: never }),
         `the key "${child}" and the src "pay"`,
         ({ children }: any) => ({ children: { [child]: { ...children[child], src: 'pay' } } }),
+        'open',
+      ],
+      [
+        'an invoke keeps its id, and has other logic',
+        invokingAll({ id: 'a', src: never, input: { cents: 5 } }),
+        machine(waiting({}, { state: { invoke: { id: 'a', src: 'refund' } } }), {
+          actors: { refund: never },
+        }),
+        naming('actor "a"', 'with { src: "refund" }'),
+        () => ({ children: { a: { src: 'refund' } } }),
         'open',
       ],
       [

@@ -8,6 +8,7 @@
  */
 import type { AnyActorLogic, AnyStateMachine, AnyStateNode, StateValue } from 'xstate';
 import { show } from '../checks.ts';
+import { messageOf } from '../errors.ts';
 import { type ActorPath, moveRefs, type Persisted } from './statechart-refs.ts';
 import type { StatechartState } from './statechart-state.ts';
 import { activeStates, innerStates, isInside, pathOfId, stateName } from './statechart-states.ts';
@@ -154,14 +155,15 @@ interface Invoke {
   readonly id: string;
   readonly src: string;
   readonly logic: unknown;
+  readonly input: unknown;
 }
 
 function invokesOf(states: readonly AnyStateNode[], machine: AnyStateMachine): Invoke[] {
   return states.flatMap((state) =>
-    state.invoke.map(({ id, src }, index) => {
+    state.invoke.map(({ id, src, input }, index) => {
       const given = [state.config.invoke].flat()[index]!.src;
       const logic: unknown = typeof given === 'string' ? machine.implementations.actors[given] : given;
-      return { state, index, id, src: src as string, logic };
+      return { state, index, id, src: src as string, logic, input };
     }),
   );
 }
@@ -178,9 +180,43 @@ interface OtherChild {
   readonly wasInvoked: boolean;
 }
 
+/** Gives a first snapshot to each child that `upgrade` has added without one. */
+function withSnapshots({ children = {}, context }: Persisted, active: Invoke[], place: Place): Children {
+  const entries = Object.entries(children).map(([id, child]) => {
+    if (child.snapshot !== undefined) return [id, child];
+    const refuse = (why: string, cure: string): Error =>
+      fail(place, `the child actor "${id}" has no snapshot, and ${why}. ${UPGRADE} ${cure}`);
+    const invoke = active.find((one) => one.id === id && one.src === child.src);
+    if (invoke?.logic === undefined || isMachine(invoke.logic))
+      throw refuse(
+        invoke?.logic ? 'only an event can start a machine' : 'no invoke has its key and its src',
+        `delete it from ${field(place, 'children')}`,
+      );
+    const gone = (name: string) => (): never => {
+      throw new Error(`a stored state has no ${name}`);
+    };
+    const args = Object.defineProperties(
+      { context },
+      { event: { get: gone('event') }, self: { get: gone('self') } },
+    );
+    try {
+      const input: unknown = typeof invoke.input === 'function' ? invoke.input(args) : invoke.input;
+      const snapshot = (invoke.logic as AnyActorLogic).getInitialSnapshot(undefined as never, input);
+      return [id, { ...child, snapshot, isInvoked: true }];
+    } catch (error) {
+      throw refuse(
+        `its input has failed (${messageOf(error)})`,
+        "give it snapshot: { status: 'active', input }",
+      );
+    }
+  });
+  return Object.fromEntries(entries);
+}
+
 function fitChildren(machine: AnyStateMachine, saved: Persisted, place: Place): Children {
-  const { value, status, children = {} } = saved;
+  const { value, status } = saved;
   const active = invokesOf(activeStates(machine.root, value!), machine);
+  const children = withSnapshots(saved, active, place);
   const current = active.filter(
     (one) => children[one.id]?.src === one.src && canContinue(one, children[one.id]!),
   );
@@ -211,11 +247,13 @@ function fitChildren(machine: AnyStateMachine, saved: Persisted, place: Place): 
   if (status !== 'active') return Object.fromEntries(entries);
   const idle = [...free].filter(({ id }) => !entries.some(([key]) => key === id));
   for (const other of others) checkChild(other, idle, place);
-  for (const { id, src, state } of idle)
+  for (const { id, src, state, logic } of idle) {
+    const orAdd = `, or raise the entity's \`version\` and let \`upgrade\` add a child with the key "${id}" and the src "${src}"`;
     place.warn(
       `${id} ${src}`,
-      `does not run the invoke "${id}" of the state ${stateName(state.path)}, because ${field(place, 'children')} has no such child. Send an event that enters the state again, or raise the entity's \`version\` and let \`upgrade\` add a child with the key "${id}" and the src "${src}"`,
+      `does not run the invoke "${id}" of the state ${stateName(state.path)}, because ${field(place, 'children')} has no such child. Send an event that enters the state again${isMachine(logic) ? '' : orAdd}`,
     );
+  }
   return Object.fromEntries(entries);
 }
 
@@ -251,10 +289,17 @@ function checkChild(
  * @param free - the invokes of the active states that have no child
  */
 function successor(id: string, child: Children[string], free: Invoke[], place: Place): Invoke | undefined {
+  const isInline = child.src.startsWith(INLINE);
   const named = POSITION.test(id) ? undefined : free.find((one) => one.id === id && canContinue(one, child));
   // A child whose logic still exists finishes with that logic.
-  if (named !== undefined && !(child.src in named.state.machine.implementations.actors)) return named;
-  const isInline = child.src.startsWith(INLINE);
+  if (named !== undefined && !(child.src in named.state.machine.implementations.actors)) {
+    const staysInline = isInline && named.src.startsWith(INLINE);
+    if (staysInline || isMachine(named.logic) || child.snapshot.status !== 'active') return named;
+    throw fail(
+      place,
+      `the child actor "${id}" has the input for the logic "${child.src}", but its invoke now runs "${named.src}". Restore the old logic. Or raise the entity's \`version\`, and let \`upgrade\` change the child's src in ${field(place, 'children')}, which keeps its input, or replace the child with { src: "${named.src}" }, which gets the new input`,
+    );
+  }
   const [, index, stateId] = POSITION.exec(isInline ? child.src.slice(INLINE.length) : id) ?? [];
   if (stateId === undefined) return undefined;
   const similar = free.filter(
