@@ -25,6 +25,15 @@ describe('a pool', () => {
     expect(bytes.length).toBe(0);
   });
 
+  it('moves the buffers inside a marked object', async () => {
+    await using pool = await open();
+    const [one, other, part] = [Uint8Array.of(1), Uint8Array.of(2), Uint8Array.of(3, 4).subarray(1)];
+    const value = { one, more: [new Map([[0, other]])], part };
+    const copy = structuredClone(value);
+    expect(await pool.client().echo(transfer(value))).toEqual(copy);
+    expect([one.length, other.length, part.length]).toEqual([0, 0, 1]);
+  });
+
   it('moves a marked buffer inside an argument or a result', async () => {
     await using pool = await open();
     const [bytes, kept] = [transfer(new Uint8Array([0, 255])), new Uint8Array(1)];

@@ -1,3 +1,4 @@
+import { isPlain } from '../checks.ts';
 import { shared } from '../copies.ts';
 
 /** The buffers that are moved when a value is sent to or from a worker. */
@@ -18,15 +19,25 @@ const lists = shared('transfers', () => new WeakMap<object, readonly ArrayBuffer
  * ```
  *
  * A value that also contains Erlang terms, such as pids, is copied, but its sender may still lose the
- * buffers. Nothing moves in a message to a worker's pid or to another node, or with `isolation: 'process'`.
+ * buffers. Nothing moves in a generator's item, in a message to a worker's pid or to another node, or with
+ * `isolation: 'process'`.
  *
- * @param buffers - the buffers to move. @default the buffer of `value`, unless `value` shows only a part of
- *   it
+ * @param buffers - the buffers to move. @default those in `value`, except where a view shows only a part
  * @returns `value` itself
  */
-export function transfer<T extends object>(value: T, buffers: readonly ArrayBuffer[] = ownBuffers(value)): T {
+export function transfer<T extends object>(value: T, buffers: readonly ArrayBuffer[] = buffersIn(value)): T {
   lists.set(value, buffers);
   return value;
+}
+
+function buffersIn(root: object): readonly ArrayBuffer[] {
+  const found = new Set([root]);
+  for (const value of found) {
+    const isList = Array.isArray(value) || value instanceof Map || value instanceof Set;
+    for (const inner of isList ? value.values() : isPlain(value) ? Object.values(value) : [])
+      if (typeof inner === 'object' && inner !== null) found.add(inner);
+  }
+  return [...new Set([...found].flatMap(ownBuffers))];
 }
 
 export function ownBuffers(value: object): readonly ArrayBuffer[] {
