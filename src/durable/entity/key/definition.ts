@@ -283,7 +283,7 @@ export interface KeyQuery<E extends AnyEntity = AnyEntity> {
    */
   readonly limit?: number | undefined;
   /** The last key of the previous batch, `keys.at(-1)`. It need not match or exist any more. */
-  readonly after?: string | undefined;
+  readonly after?: string | null | undefined;
 }
 
 /**
@@ -318,7 +318,7 @@ export interface StateQuery<E extends AnyEntity = AnyEntity, Field extends Order
    * The `cursor` of the last row of the previous page, from a query with the same `where` and `orderBy`. That
    * row need not exist any more. With the opposite `reverse`, you get the rows before it.
    */
-  readonly after?: string | undefined;
+  readonly after?: string | null | undefined;
 }
 
 /** A row of `entityStates()`. `E` is the type of the entity. */

@@ -73,6 +73,16 @@ it('the compiler knows the state, and the type of the bounds', async () => {
   await expect(byNumber).rejects.toThrow('cannot compare');
 });
 
+it('after: null gives the first page', async () => {
+  const Code = entity('item', { state: { at: 0 }, index: ['at'] }, (self) => ({
+    add: () => ++self.state.at,
+  }));
+  const node = await startWith(memory(), Code);
+  await node.client(Code('a')).add();
+  expect(await node.entityStates(Code, { orderBy: 'at', after: null })).toMatchObject([{ key: 'a' }]);
+  expect(await node.entityKeys(Code, { limit: 1, after: null })).toEqual(['a']);
+});
+
 it('a bound of another type than the default of its field is refused', async () => {
   const errorOf = async (at: unknown, bounds: object): Promise<string> => {
     const Code = entity('item', { state: { at }, index: [['at']] }, setup);
@@ -87,7 +97,8 @@ it('a bound of another type than the default of its field is refused', async () 
   expect(await errorOf(0n, { from: 1 })).toContain('cannot compare');
   expect(await errorOf(-1n, { from: 0 })).toContain('cannot compare');
   expect(await errorOf(false, { from: 0 })).toContain('cannot compare');
-  expect(await errorOf([0, ''], { from: ['5'] })).toContain('cannot compare');
+  expect(await errorOf([0, ''], { from: ['5'] })).toContain('cannot compare "5" with 0');
+  expect(await errorOf(['a', 0], { to: ['a', '5'] })).toMatch(/to\[1\]: .*"5" with 0, .* as at\[1\]/);
   expect(await errorOf([0, ''], { from: [5], to: [6, 'a', 1] })).toBe('');
   expect(await errorOf(new Date(0), { from: null, to: new Date(1) })).toBe('');
   expect(await errorOf(new Date(0), { from: 0, to: new Date(1) })).toBe('');

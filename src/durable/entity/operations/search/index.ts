@@ -49,6 +49,12 @@ export interface LatestFailures<Task> {
   readonly rerunnable: number;
 }
 
+/** In a user's query, `after: null` asks for the first page. */
+type Given<Q extends Page> = Omit<Q, 'after'> & { readonly after?: string | null | undefined };
+
+const withoutNull = <Q extends Page>(query: Given<Q>): Q =>
+  (query?.after === null ? { ...query, after: undefined } : query) as Q;
+
 export class Search {
   readonly scan: Scan;
   readonly indexer: Indexer;
@@ -66,7 +72,8 @@ export class Search {
   }
 
   /** `node.entityKeys()`. */
-  async entityKeys(entity: AnyEntity, query: Query = {}): Promise<readonly string[]> {
+  async entityKeys(entity: AnyEntity, given: Given<Query> = {}): Promise<readonly string[]> {
+    const query = withoutNull<Query>(given);
     const definition = this.#withStorage('entityKeys', entity);
     checkQuery(definition, query);
     if (Object.values(query).every((value) => value === undefined)) return await this.#lister.all(definition);
@@ -90,10 +97,10 @@ export class Search {
   }
 
   /** `node.entityStates()`. */
-  async entityStates(entity: AnyEntity, query: OrderedQuery = {}): Promise<readonly StateRow[]> {
+  async entityStates(entity: AnyEntity, query: Given<OrderedQuery> = {}): Promise<readonly StateRow[]> {
     const definition = this.#withStorage('entityStates', entity);
     if (this.#isUnchecked(entity)) await this.#checkFields(entity, definition);
-    return await this.states(definition, query, true);
+    return await this.states(definition, withoutNull<OrderedQuery>(query), true);
   }
 
   /** @param isQuery - false for the dashboard, which leaves out the keys that cannot start */

@@ -60,6 +60,13 @@ const MAX_UNTRUSTED = 1_000;
 /** Hosts with older code may write many rows while the index catches up. Each round is shorter. */
 const ROUNDS = 3;
 
+/** For two arrays, returns the first elements that differ, and their path, such as `[1]`. */
+function firstDifference(one: unknown, other: unknown, path = ''): [string, unknown, unknown] {
+  if (!Array.isArray(one) || !Array.isArray(other)) return [path, one, other];
+  const at = one.findIndex((element, i) => sortedAs(element) !== sortedAs(other[i]));
+  return at < 0 ? [path, one, other] : firstDifference(one[at], other[at], `${path}[${at}]`);
+}
+
 export class OrderedSearch {
   readonly #definition: Definition;
   readonly #logger: Logger;
@@ -128,9 +135,10 @@ export class OrderedSearch {
     const other = this.#otherTypes.find((part) => isIn(part, sortedAs(value)));
     if (other === undefined) return;
     const { option } = other;
+    const [path, bound, stored] = firstDifference(this.#given[option], value);
     throw new OptionsError(
       option,
-      `${option}: a query of ${this.#definition.name} cannot compare ${show(this.#given[option])} with ${show(value)}, which ${holder} has as ${this.#orderBy}. Convert the one that has the wrong type`,
+      `${option}${path}: a query of ${this.#definition.name} cannot compare ${show(bound)} with ${show(stored)}, which ${holder} has as ${this.#orderBy}${path}. Convert the one that has the wrong type`,
     );
   }
 
