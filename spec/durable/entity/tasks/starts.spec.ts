@@ -166,13 +166,14 @@ describe('a start with other arguments than those of the open run', () => {
 
 describe('a start with the arguments of an open run that will not do the work', () => {
   it('throws TaskBusy if that run is cancelled, also by the same handler', async () => {
-    using w = await world(({ step, effect }) => step('send', effect('send', MINUTE)));
+    using w = await world(({ step, effect }) => step('send', effect('send', MINUTE)), { nodeOptions: {} });
     await w.call('start');
     await w.advance(SECOND);
     const refusal = { code: 'TaskBusy', message: expect.stringContaining("overlap: 'replace'") };
     await expect(w.run((_, task) => [task.cancel(), task.start()])).rejects.toMatchObject(refusal);
     expect(await w.call('cancel')).toBe(true);
     await expect(w.call('start')).rejects.toMatchObject(refusal);
+    expect(w.lines.join()).not.toContain('TASK_START_BLOCKED');
   });
 
   it('is retried after the cleanup of that run if an alarm makes it', async () => {

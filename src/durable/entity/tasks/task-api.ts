@@ -210,7 +210,6 @@ function refuseLosingSkip(task: Task, changes: TaskChanges, { args }: Input): vo
     task.steps?.body.updates.noteSkippedStart();
     return;
   }
-  warnIfBlocked(task, changes);
   const why = isCancelled
     ? "a cancelled run has not ended. Give the task { overlap: 'replace' }, with which start() cancels the open run, and waits for its end"
     : "a run with other arguments has not ended. Try again later, or give the task { overlap: 'queue' }. To drop such a start, write { overlap: 'skip' }";
@@ -264,7 +263,6 @@ function runForCaller(task: Task, changes: TaskChanges, input: Input): StartedRu
       `run() of the task "${task.name}" is only for a method, which returns it to its caller. Use start() here. To wait for a run in a task, use call()`,
     );
   if (task.code!.overlap === 'skip' && changes.isOpen(task)) {
-    warnIfBlocked(task, changes);
     // The call must recognize this error, which it does not store as its answer to a client.
     const text = `the task "${task.name}" of ${fullKey} has a run that has not ended. Try again later`;
     call.busyError = new ReplyError(text, { code: 'TaskBusy' });
