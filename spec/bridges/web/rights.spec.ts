@@ -310,6 +310,16 @@ describe('disconnect', () => {
       ['a', 'b', 'jobs'],
     ));
 
+  it('sends the caller to another node if its own has stopped', () =>
+    play(
+      {},
+      async ({ nodes }) => {
+        await nodes.jobs!.stop();
+        await expect(disconnect(nodes.jobs!, 'ben')).rejects.toThrow('on a node that runs');
+      },
+      ['a', 'jobs'],
+    ));
+
   it('does not undo node.disconnect()', () =>
     play(
       {},

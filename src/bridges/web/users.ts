@@ -81,10 +81,12 @@ export async function disconnectUser(runtime: Runtime, user: unknown): Promise<v
   const nodes = [...new Set([...connected.map(({ peerName }) => peerName), ...watched])];
   const confirmed = await Promise.all(nodes.map((node) => disconnectAt(runtime, node, identity)));
   const failed = nodes.filter((_node, at) => !confirmed[at]);
-  if (failed.length > 0)
-    throw new ConnectionError(
-      `disconnect() has got no confirmation from ${failed.join(', ')}, so the user may still have connections there. Call disconnect() again until it resolves`,
-    );
+  if (failed.length === 0) return;
+  const { stopping, node } = runtime.processes;
+  const advice = stopping ? `on a node that runs, because ${node} has stopped` : 'again until it resolves';
+  throw new ConnectionError(
+    `disconnect() has got no confirmation from ${failed.join(', ')}, so the user may still have connections there. Call disconnect() ${advice}`,
+  );
 }
 
 /**
