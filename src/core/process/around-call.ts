@@ -35,8 +35,9 @@ export interface IncomingCall {
  * Only a local call to a pid or a local name shares the method's own object, so copy that before a change.
  *
  * If an entity with `state` answers with `self.deferReply()` or `task.run()`, `next()` gives an empty object.
- * Middleware that uses its fields or replaces it is called again, and `next()` then gives the answer. Other
- * middleware does not see that answer or its error. Nor does any see the outcome of a child run, or the
+ * Middleware that uses its fields or replaces it runs again, which repeats any check before `next()`, and
+ * `next()` then gives the answer. Other middleware does not see that answer or its error, also if it tests
+ * the result's type with `Array.isArray` or `typeof`. Nor does any see the outcome of a child run, or the
  * deferred reply of another kind of actor, except in a pool. Remove secrets from those where you make them.
  *
  * Actors see the `AsyncLocalStorage` stores with which `startNode()` was called. A store that you set around
