@@ -332,8 +332,8 @@ describe('with a server', needs('PostgreSQL', 'PgBouncer'), () => {
 
   it('a renewal that takes longer than the lease names the option lease', { tags: 'slow' }, async () => {
     await storageAt(running.server.url, { schema }).open('room/1');
-    // A renewal gets two seconds by default. A busy machine may notice their end late.
-    await query(`CREATE FUNCTION ${schema}.slow() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(6); RETURN NULL; END';
+    // A renewal gets two seconds by default, and five with the longest lease. A busy machine needs a margin to both.
+    await query(`CREATE FUNCTION ${schema}.slow() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(3.5); RETURN NULL; END';
       CREATE TRIGGER slow AFTER UPDATE ON ${schema}.hosts FOR EACH ROW EXECUTE FUNCTION ${schema}.slow()`);
     const renew = async (run: string, lease?: number) => {
       const session = abilitiesOf(postgres(running.server.url, { schema, lease })).arbiter!({
@@ -343,7 +343,7 @@ describe('with a server', needs('PostgreSQL', 'PgBouncer'), () => {
       onTestFinished(() => session.close(run));
       return await session.renew({ run, number: 1, after: 0 }).catch((error) => error.message);
     };
-    expect(await Promise.all([renew('short'), renew('long', 60_000)])).toEqual([
+    expect(await Promise.all([renew('short'), renew('long', 10_000)])).toEqual([
       containing('raise the option lease'),
       expect.objectContaining({ claimed: [] }),
     ]);
