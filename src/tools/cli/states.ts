@@ -396,7 +396,10 @@ async function copy({ input, io, saved, needsRepair, args: [to = '', ...entities
   print(input, io, report, reportLines);
   const { conflicts, failed } = report;
   if (conflicts.length + failed.length === 0) return;
-  const advice = conflicts.length > 0 ? '. To replace the states in the target, add --overwrite' : '';
+  const advice =
+    conflicts.length > 0
+      ? '. To replace the states in the target, add --overwrite, which also deletes those of the named keys that the source lacks'
+      : '';
   const repair = needsRepair() ? REPAIR_ADVICE : '';
   throw new Error(`the copy lacks ${keysText(conflicts.length + failed.length)}${advice}${repair}`);
 }

@@ -23,7 +23,7 @@ const STORAGES: Record<string, [make: () => Storage, inherited: string[]]> = {
   local: [() => local('unused'), ['realName', 'prepare', 'takeWarning', 'health', 'onDisk']],
   postgres: [
     () => postgres('postgres://app@127.0.0.1/unused'),
-    ['realName', 'takeWarning', 'arbiter', 'locks', 'keyWithSend'],
+    ['realName', 'takeWarning', 'arbiter', 'hostRows', 'locks', 'keyWithSend'],
   ],
   sqlite: [() => sqlite('unused.db'), ['realName', 'takeWarning', 'health', 'onDisk']],
 };

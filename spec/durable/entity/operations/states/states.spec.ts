@@ -206,6 +206,18 @@ describe('copy', () => {
     expect(await states(target).list('cart')).toContain('cart/own');
   });
 
+  it('of a source in use leaves the keys and the mark of an unfinished copy alone', async () => {
+    const [source, target] = [files(newFolder()), memory()];
+    await states(await shop()).copy(source);
+    const save: Storage['save'] = (key, ...rest) =>
+      key === 'cart/ada' ? Promise.reject(new Error('no room')) : target.save(key, ...rest);
+    await states(source).copy({ ...target, save });
+    await withNode(source, [Cart], () =>
+      expect(states(source).copy(target)).rejects.toThrow('has keys of cart already'),
+    );
+    expect(await target.keys('beamish.copy')).toEqual(['cart']);
+  });
+
   describe('after a copy of a source in use', () => {
     async function trial() {
       const [source, target] = [files(newFolder()), files(newFolder())];

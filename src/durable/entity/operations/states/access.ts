@@ -171,7 +171,7 @@ export class Access {
       const { value } = await this.#reader.head(`${FIELD_RECORDS}/${entity}`);
       return typeof value === 'string' ? value : undefined;
     } catch (error) {
-      if (isDamage(error)) return undefined;
+      if (isDamage(error) && !isTooLarge(error)) return undefined;
       throw error;
     }
   }
@@ -183,20 +183,25 @@ export class Access {
 
   /**
    * Marks the entities during the work, which may add to `lacking`. Those marks stay, or all if it fails.
-   * @param work - gets the entities whose mark is `trial`
+   * @param work - gets the entities whose mark was `trial`, and all that had a mark
    */
-  async whileMarked(lacking: ReadonlySet<string>, work: (trials: string[]) => Promise<void>): Promise<void> {
+  async whileMarked(
+    lacking: ReadonlySet<string>,
+    work: (trials: string[], marked: string[]) => Promise<void>,
+  ): Promise<void> {
     const keeper = keeperOfMarks(this.#given);
     const trials: string[] = [];
+    const marked: string[] = [];
     copyTargets.add(keeper);
     try {
       await forEachKey(new Set([...this.#entities, ...lacking]), async (entity) => {
-        const mark = await changeCopyMark(limited(keeper, clock), entity, (old) =>
-          old === 'trial' ? old : true,
-        );
+        const mark = await changeCopyMark(limited(keeper, clock), entity, (old) => {
+          if (old !== undefined) marked.push(entity);
+          return old === 'trial' ? old : true;
+        });
         if (mark === 'trial' && this.#entities.includes(entity)) trials.push(entity);
       });
-      await work(trials);
+      await work(trials, marked);
       const complete = this.#entities.filter((entity) => !lacking.has(entity));
       await this.mark(complete, undefined);
     } finally {
@@ -398,6 +403,10 @@ export class Access {
 /** Whether an error of `look` means that the value is damaged, and not that the storage has failed. */
 export const isDamage = (error: unknown): boolean =>
   error instanceof DamagedError || (error as Error | undefined)?.cause instanceof DamagedError;
+
+/** Such a value is sound, and only lacks room in the heap. */
+const isTooLarge = (error: unknown): boolean =>
+  [error, (error as Error).cause].some((one) => one instanceof DamagedError && one.isTooLarge);
 
 /** More would not be faster: `sqlite()` and `postgres()` write this many keys together. */
 const PARALLEL = 128;

@@ -237,16 +237,18 @@ async function copyWatched(
   const hosted = (): string[] =>
     [...watch.seen.keys()].filter((one) => entities?.includes(one) ?? names.has(one));
   let used: string[] = [];
-  const empty = new Set<string>();
-  for (const name of names) if (await isEmpty(keysOf(target, name, singletons.has(name)))) empty.add(name);
-  for (const entity of source.isReadTwice ? [] : hosted()) {
-    const name = renamed(entity);
-    if (!empty.has(name) && !(await target.unfinished()).includes(name))
-      throw new Error(
-        `${watch.seen.get(entity)} hosts ${entity} in ${source.place}, and ${target.place} has keys of ${name} already, so nothing was copied. Stop the nodes, or copy into an empty storage`,
-      );
-  }
-  await target.whileMarked(incomplete, async (trials) => {
+  let occupied: string | undefined;
+  await target.whileMarked(incomplete, async (trials, marked) => {
+    const empty = new Set<string>();
+    for (const name of names) if (await isEmpty(keysOf(target, name, singletons.has(name)))) empty.add(name);
+    if (!source.isReadTwice)
+      occupied = hosted().find((one) => !empty.has(renamed(one)) && !trials.includes(renamed(one)));
+    if (occupied !== undefined) {
+      // Nothing is copied, so the marks stay as they were.
+      incomplete.clear();
+      for (const name of marked) incomplete.add(name);
+      return;
+    }
     const markTrials = (some: readonly string[]): Promise<void> =>
       target.mark(
         [...new Set(some.map(renamed))].filter((name) => empty.has(name)),
@@ -269,6 +271,10 @@ async function copyWatched(
     await source.checkNoSends(entities);
     if (incomplete.size + conflicts.length === 0) await target.addStamps(stamps);
   });
+  if (occupied !== undefined)
+    throw new Error(
+      `${watch.seen.get(occupied)} hosts ${occupied} in ${source.place}, and ${target.place} has keys of ${renamed(occupied)} already, so nothing was copied. Stop the nodes, or copy into an empty storage`,
+    );
   if (used.length > 0) {
     const [why, cure] = source.isReadTwice
       ? [`${used[0]} has changed in ${source.place} during the copy`, 'Stop the changes']

@@ -41,5 +41,5 @@ export async function changeCopyMark(
 export const unfinishedCopy = (entity: string, place = 'the storage'): OptionsError =>
   new OptionsError(
     'storage',
-    `a copy of ${entity} into ${place} has not finished, so states may be missing. If it was interrupted, keys have failed, or nodes used its source, stop the nodes, and run the same "beamish states copy" again. To do without the missing states, run: beamish states remove STORAGE ${COPY_MARKS}/${entity}`,
+    `a copy of ${entity} into ${place} has not finished, so states may be missing. If it was interrupted, keys have failed, or nodes used its source, stop the nodes, and run the same "beamish states copy" again, in the last case with --overwrite. To do without the missing states, run: beamish states remove STORAGE ${COPY_MARKS}/${entity}`,
   );
