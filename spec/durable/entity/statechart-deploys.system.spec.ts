@@ -79,7 +79,7 @@ describe.each(
     ],
     3,
   ),
-)('with %s', (_, { createMachine, assign, raise, sendTo, fromCallback, fromPromise }) => {
+)('with %s', (_, { createMachine, assign, raise, sendTo, fromCallback, fromObservable, fromPromise }) => {
   const remind = { actions: note('remind') };
   const refused = { guard: () => Boolean(note('guard')()), target: 'end' };
   const end = { entry: note('end') };
@@ -501,6 +501,26 @@ describe.each(
     await snapshot();
     await until(25);
     expect(seen).toEqual(['paid 25 20', 'end 20']);
+  });
+
+  it('an invoke gets the snapshots of a child that upgrade has added', async () => {
+    const onSnapshot = { guard: ({ event }: any) => event.snapshot.context === 'ready', target: 'end' };
+    const ticks = fromObservable(() => ({
+      subscribe(observer: any) {
+        observer.next('ready');
+        return { unsubscribe() {} };
+      },
+    }));
+    await saveWith(order({}));
+    await deploy(
+      machine(waiting({}, { state: { invoke: { id: 'b', src: 'ticks', onSnapshot } } }), {
+        actors: { ticks },
+      }),
+      upgradeTo(() => ({ children: { b: { src: 'ticks' } } })),
+    );
+    await snapshot();
+    await until(25);
+    expect(seen).toEqual(['end 20']);
   });
 
   it.each([

@@ -156,14 +156,17 @@ interface Invoke {
   readonly src: string;
   readonly logic: unknown;
   readonly input: unknown;
+  /** What XState reads from a stored child, and not from its invoke. */
+  readonly settings: { readonly systemId: string | undefined; readonly syncSnapshot: boolean };
 }
 
 function invokesOf(states: readonly AnyStateNode[], machine: AnyStateMachine): Invoke[] {
   return states.flatMap((state) =>
-    state.invoke.map(({ id, src, input }, index) => {
+    state.invoke.map(({ id, src, input, systemId, onSnapshot }, index) => {
       const given = [state.config.invoke].flat()[index]!.src;
       const logic: unknown = typeof given === 'string' ? machine.implementations.actors[given] : given;
-      return { state, index, id, src: src as string, logic, input };
+      const settings = { systemId, syncSnapshot: onSnapshot !== undefined };
+      return { state, index, id, src: src as string, logic, input, settings };
     }),
   );
 }
@@ -202,7 +205,7 @@ function withSnapshots({ children = {}, context }: Persisted, active: Invoke[], 
     try {
       const input: unknown = typeof invoke.input === 'function' ? invoke.input(args) : invoke.input;
       const snapshot = (invoke.logic as AnyActorLogic).getInitialSnapshot(undefined as never, input);
-      return [id, { ...child, snapshot, isInvoked: true }];
+      return [id, { ...invoke.settings, ...child, snapshot, isInvoked: true }];
     } catch (error) {
       throw refuse(
         `its input has failed (${messageOf(error)})`,

@@ -129,7 +129,8 @@ export interface StatechartOptions {
  * the key continues in their initial states, with their timers but without their `entry` actions. A stored
  * child of an `invoke` is found by its `id`, or else by its position. An `invoke` without a stored child does
  * not run until an event enters its state again. If a running child has lost its logic, or its `invoke` has
- * got another `id`, calls to the key fail until you restore or `upgrade` that. A machine may get a new name.
+ * got another `id`, calls to the key fail until you restore or `upgrade` that. Renamed logic counts as lost,
+ * unless it is a machine.
  *
  * An event is an object with a `type`. Erlang nodes can also send an atom, or a tuple of the type and a map,
  * as in Elixir's `send({:light, node}, :press)`. Other messages are ignored, and so are types that XState
