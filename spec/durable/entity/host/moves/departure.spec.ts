@@ -37,10 +37,10 @@ describe('a drain', () => {
     expect(warnings).toEqual([expect.stringContaining(`waited for Beamish.Entity on ${PEER},`)]);
   });
 
-  it('names a frozen Beamish node, and says what helps if that node is only slow', async () => {
+  it('names a frozen Beamish node, which may only be overloaded', async () => {
     const warnings = await warningsOfDrain((cluster) => cluster.pause(PEER));
     expect(warnings).toEqual([expect.stringContaining(`waited for ${PEER},`)]);
-    expect(warnings[0]).toMatch(/overloaded.*longer drain time/);
+    expect(warnings[0]).toMatch(/frozen, overloaded/);
   });
 
   it('moves its keys even if a listener calls stop() when the node leaves its groups', async () => {

@@ -108,10 +108,7 @@ export class Departure {
     const isLateAnswer = (answer: PromiseSettledResult<unknown>): boolean =>
       answer.status === 'rejected' && answer.reason instanceof CallTimeoutError;
     const silent = peers.filter((_, at) => isLateAnswer(answers[at]!));
-    this.#reportAwaited(
-      silent,
-      'which is frozen, overloaded or out of reach. Check that node, or give stop() a longer drain time',
-    );
+    this.#reportAwaited(silent, 'which is frozen, overloaded or out of reach. Check that node');
   }
 
   /** Call it whenever the last key may have gone, or a drain waits until the coordinator's next reply. */
