@@ -40,14 +40,24 @@ const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout
 const text = (value: unknown): string =>
   inspect(value, { depth: 4, maxArrayLength: 40, maxStringLength: 30 });
 
-function listed(rows: readonly Row[], { prefix, from, to, after, reverse, limit }: Options): Row[] {
-  const found = rows.filter(
+/** Whether only a null puts the key below `to`, in a place for which no lower bound has a value. */
+function isBelowByNull(key: TableKey, { prefix, from, to }: Options): boolean {
+  if (from === null) return false;
+  if (!Array.isArray(key) || !Array.isArray(to)) return key === null;
+  const at = key.findIndex((part, index) => compareKeys(part, to[index]) !== 0);
+  return key[at] === null && ![from, prefix].some((bound) => Array.isArray(bound) && at < bound.length);
+}
+
+function listed(rows: readonly Row[], options: Options): Row[] {
+  const { prefix, from, to, after, reverse, limit } = options;
+  const inRange = rows.filter(
     ({ key }) =>
       (prefix === undefined || hasPrefix(key, prefix)) &&
       (from === undefined || compareKeys(key, from) >= 0) &&
-      (to === undefined || compareKeys(key, to) < 0) &&
-      (after === undefined || compareKeys(key, after) * (reverse ? -1 : 1) > 0),
+      (to === undefined || (compareKeys(key, to) < 0 && !isBelowByNull(key, options))),
   );
+  const isFirstPage = after === undefined || (after === null && inRange[0]?.key !== null);
+  const found = inRange.filter(({ key }) => isFirstPage || compareKeys(key, after) * (reverse ? -1 : 1) > 0);
   return (reverse ? found.reverse() : found).slice(0, limit);
 }
 

@@ -302,7 +302,8 @@ export interface StateQuery<E extends AnyEntity = AnyEntity, Field extends Order
   readonly orderBy?: Field | undefined;
   /**
    * The lowest value of the field of `orderBy`. It is included, also with `reverse`. A query fails if a bound
-   * has another type than the default or a stored value, except that `from: 0` suits dates and strings too.
+   * has another type than the default or a stored value, unless that is `null`. `from: 0` suits dates and
+   * strings too.
    */
   readonly from?: BoundOf<E, NoInfer<Field>> | undefined;
   /** The values are below this one, also with `reverse`. To get `null` too, add `from: null`. */

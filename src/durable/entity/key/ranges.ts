@@ -63,7 +63,7 @@ export function otherTypes(from: unknown, to: unknown): OtherType[] {
 /** A bound that stands for no limit, as `from: 0` and `to: '\uffff'` do, suits each type that it keeps. */
 function isOpenEnd(option: OtherType['option'], value: unknown): boolean {
   if (typeof value === 'string') return option === 'from' ? value === '' : value.codePointAt(0)! >= 0xffff;
-  return option === 'from' && !Array.isArray(value) && Number(value) <= 0;
+  return option === 'from' && !Array.isArray(value) && [0, -Infinity].includes(Number(value));
 }
 
 function unlike(option: OtherType['option'], bound: unknown): OtherType[] {

@@ -84,7 +84,9 @@ function isComparable(value: unknown, bound: unknown, isFrom: boolean): boolean 
   if (kindOf(own) > kindOf(other) !== isFrom || Array.isArray(other)) return false;
   if (typeof other === 'string') return isFrom ? other === '' : pointsOf(other)[0]! >= 0xffff;
   return (
-    isFrom && Number(other) <= 0 && !(typeof own === 'bigint' && typeof other === 'number' && own < other)
+    isFrom &&
+    [0, -Infinity].includes(Number(other)) &&
+    !(typeof own === 'bigint' && typeof other === 'number' && own < other)
   );
 }
 

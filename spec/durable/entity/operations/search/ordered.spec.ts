@@ -97,6 +97,8 @@ it('a bound of another type than the default of its field is refused', async () 
   expect(await errorOf(0n, { from: 1 })).toContain('cannot compare');
   expect(await errorOf(-1n, { from: 0 })).toContain('cannot compare');
   expect(await errorOf(false, { from: 0 })).toContain('cannot compare');
+  expect(await errorOf('1931-05-01', { from: new Date('1960-01-01') })).toContain('cannot compare');
+  expect(await errorOf('-25', { from: -10 })).toContain('cannot compare');
   expect(await errorOf([0, ''], { from: ['5'] })).toContain('cannot compare "5" with 0');
   expect(await errorOf(['a', 0], { to: ['a', '5'] })).toMatch(/to\[1\]: .*"5" with 0, .* as at\[1\]/);
   expect(await errorOf([0, ''], { from: [5], to: [6, 'a', 1] })).toBe('');
@@ -112,7 +114,7 @@ it.each<[unknown, object]>([
   ['a', { from: new Date(0) }],
   [0n, { from: 0, to: 5n }],
   [-5n, { from: Number.NEGATIVE_INFINITY }],
-  [new Date(5), { from: -1 }],
+  [new Date(5), { from: 0 }],
   [['open', 1], { from: 0 }],
   [['open', 'a'], { from: ['open', 0], to: ['open', 'b'] }],
   [['open', 5], { from: ['open', 0], to: ['open', '\uffff'] }],
