@@ -503,25 +503,28 @@ describe.each(
     expect(seen).toEqual(['paid 25 20', 'end 20']);
   });
 
-  it('an invoke gets the snapshots of a child that upgrade has added', async () => {
-    const onSnapshot = { guard: ({ event }: any) => event.snapshot.context === 'ready', target: 'end' };
-    const ticks = fromObservable(() => ({
-      subscribe(observer: any) {
-        observer.next('ready');
-        return { unsubscribe() {} };
-      },
-    }));
-    await saveWith(order({}));
-    await deploy(
-      machine(waiting({}, { state: { invoke: { id: 'b', src: 'ticks', onSnapshot } } }), {
-        actors: { ticks },
-      }),
-      upgradeTo(() => ({ children: { b: { src: 'ticks' } } })),
-    );
-    await snapshot();
-    await until(25);
-    expect(seen).toEqual(['end 20']);
-  });
+  it.each([{}, { snapshot: { status: 'active' } }])(
+    'an invoke gets the snapshots of a child that upgrade has added: %o',
+    async (child) => {
+      const onSnapshot = { guard: ({ event }: any) => event.snapshot.context === 'ready', target: 'end' };
+      const ticks = fromObservable(() => ({
+        subscribe(observer: any) {
+          observer.next('ready');
+          return { unsubscribe() {} };
+        },
+      }));
+      await saveWith(order({}));
+      await deploy(
+        machine(waiting({}, { state: { invoke: { id: 'b', src: 'ticks', onSnapshot } } }), {
+          actors: { ticks },
+        }),
+        upgradeTo(() => ({ children: { b: { src: 'ticks', ...child } } })),
+      );
+      await snapshot();
+      await until(25);
+      expect(seen).toEqual(['end 20']);
+    },
+  );
 
   it.each([
     ['is a machine', { src: 'kid' }],

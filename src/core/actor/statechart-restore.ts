@@ -186,10 +186,10 @@ interface OtherChild {
 /** Gives a first snapshot to each child that `upgrade` has added without one. */
 function withSnapshots({ children = {}, context }: Persisted, active: Invoke[], place: Place): Children {
   const entries = Object.entries(children).map(([id, child]) => {
-    if (child.snapshot !== undefined) return [id, child];
+    const invoke = active.find((one) => one.id === id && one.src === child.src);
+    if (child.snapshot !== undefined) return [id, { ...invoke?.settings, ...child }];
     const refuse = (why: string, cure: string): Error =>
       fail(place, `the child actor "${id}" has no snapshot, and ${why}. ${UPGRADE} ${cure}`);
-    const invoke = active.find((one) => one.id === id && one.src === child.src);
     if (invoke?.logic === undefined || isMachine(invoke.logic))
       throw refuse(
         invoke?.logic ? 'only an event can start a machine' : 'no invoke has its key and its src',
