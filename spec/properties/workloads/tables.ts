@@ -56,6 +56,7 @@ function listed(rows: readonly Row[], options: Options): Row[] {
       (from === undefined || compareKeys(key, from) >= 0) &&
       (to === undefined || (compareKeys(key, to) < 0 && !isBelowByNull(key, options))),
   );
+  // `null` is a cursor only if the range has a row with that key.
   const isFirstPage = after === undefined || (after === null && inRange[0]?.key !== null);
   const found = inRange.filter(({ key }) => isFirstPage || compareKeys(key, after) * (reverse ? -1 : 1) > 0);
   return (reverse ? found.reverse() : found).slice(0, limit);

@@ -40,7 +40,7 @@ describe('a drain', () => {
   it('names a frozen Beamish node, which may only be overloaded', async () => {
     const warnings = await warningsOfDrain((cluster) => cluster.pause(PEER));
     expect(warnings).toEqual([expect.stringContaining(`waited for ${PEER},`)]);
-    expect(warnings[0]).toMatch(/frozen, overloaded/);
+    expect(warnings[0]).toMatch(/frozen, overloaded.*Check that node(?!, or)/);
   });
 
   it('moves its keys even if a listener calls stop() when the node leaves its groups', async () => {

@@ -11,6 +11,7 @@ import {
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
+import { changeCopyMark } from '../../../../../src/durable/storage/contract/reserved-keys/copy-marks.ts';
 import { MARK } from '../../../../../src/durable/storage/formats/appended.ts';
 import {
   copies,
@@ -195,6 +196,8 @@ describe('copy', () => {
     const [source, target] = [files(newFolder()), memory()];
     await states(await shop()).copy(source);
     await states(target).put('cart/own', {});
+    // A copy passes the marks of its source on, also for an entity without keys.
+    await changeCopyMark(source, 'other', () => true);
     await withNode(source, [Cart], () =>
       expect(states(source).copy(target)).rejects.toThrow('has keys of cart already'),
     );
@@ -206,7 +209,7 @@ describe('copy', () => {
     expect(await states(target).list('cart')).toContain('cart/own');
   });
 
-  it('of a source in use leaves the keys and the mark of an unfinished copy alone', async () => {
+  it('of a source in use is refused by an unfinished copy, whose mark stays', async () => {
     const [source, target] = [files(newFolder()), memory()];
     await states(await shop()).copy(source);
     const save: Storage['save'] = (key, ...rest) =>

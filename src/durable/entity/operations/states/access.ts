@@ -192,9 +192,10 @@ export class Access {
     const keeper = keeperOfMarks(this.#given);
     const trials: string[] = [];
     const marked: string[] = [];
+    const all = [...new Set([...this.#entities, ...lacking])];
     copyTargets.add(keeper);
     try {
-      await forEachKey(new Set([...this.#entities, ...lacking]), async (entity) => {
+      await forEachKey(all, async (entity) => {
         const mark = await changeCopyMark(limited(keeper, clock), entity, (old) => {
           if (old !== undefined) marked.push(entity);
           return old === 'trial' ? old : true;
@@ -202,7 +203,7 @@ export class Access {
         if (mark === 'trial' && this.#entities.includes(entity)) trials.push(entity);
       });
       await work(trials, marked);
-      const complete = this.#entities.filter((entity) => !lacking.has(entity));
+      const complete = all.filter((entity) => !lacking.has(entity));
       await this.mark(complete, undefined);
     } finally {
       copyTargets.delete(keeper);
