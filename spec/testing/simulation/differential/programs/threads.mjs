@@ -117,6 +117,7 @@ export const programs = inTime({
     const blob = await fs.openAsBlob('a');
     return [(await blob.text()).length, (await buffer(blob.stream())).length];
   },
+  // The wait is in real time, so a short one could end within a simulation on a busy machine.
   'Atomics.waitAsync times out': async () =>
-    (await Promise.all([Atomics.waitAsync(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2).value]))[0],
+    (await Promise.all([Atomics.waitAsync(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2_000).value]))[0],
 });
