@@ -9,7 +9,7 @@ import { otpModule } from '../otp-module.ts';
 import { SYSTEM_SUPERVISOR } from '../system-tree.ts';
 
 /** The version in package.json. A test checks that both are the same. */
-export const VERSION = '0.4.0-dev';
+export const VERSION = '0.4.0';
 
 const APPLICATION = atom('beamish');
 const DESCRIPTION = 'Actors for Node.js';

@@ -58,7 +58,7 @@ const NODEDOWN = atom('nodedown');
 const BADARG = atom('badarg');
 /** `Beamish.Entity` adds it to `{Pid, Tag}`. */
 const AWAITS_RUNS = atom('awaits_runs');
-/** It follows `AWAITS_RUNS` if the call only resumes a stream. */
+/** Follows `AWAITS_RUNS` if the call only resumes a stream. */
 const RESUME = atom('resume');
 const BAD_REQUEST = 'expected {Key, Request}, with a key that is a string';
 

@@ -146,7 +146,7 @@ export class HostSession implements Session {
   }
 }
 
-/** It uses only the columns that each version of the schema has. */
+/** Uses only the columns that each version of the schema has. */
 export async function hostRows(database: Database): Promise<HostRow[]> {
   const rows = await database.look<{ host: StoredRow }>(
     `SELECT jsonb_strip_nulls(to_jsonb(h)) || jsonb_build_object('ageMs', 1000 * extract(epoch FROM now() - renewed_at)) AS host
