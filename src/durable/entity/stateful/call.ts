@@ -28,7 +28,6 @@ import type { Method } from '../../../core/actor/behaviour.ts';
 import { EncodeError, ExitError, ReplyError } from '../../../core/errors.ts';
 import { isPromise } from '../../../core/platform/listeners.ts';
 import {
-  copyForMiddleware,
   type Deferred,
   describeThrown,
   isAbort,
@@ -37,7 +36,6 @@ import {
   partsOfReply,
   QUEUES_BEHIND_ANCESTOR,
   replyFrom,
-  settle,
   undoneReason,
   unsendableReason,
 } from '../../../core/process/index.ts';
@@ -54,12 +52,11 @@ import {
   resultOf,
   type Unanswered,
 } from '../state/keyed-calls.ts';
-import { capture, isEqual, type Shadow } from '../state/shadow.ts';
-import type { AnswerFilter } from '../tasks/callers/result-streams.ts';
+import { capture, type Shadow } from '../state/shadow.ts';
 import { type MethodCall, StartedRun } from '../tasks/callers/started-run.ts';
 import { STARTED } from '../tasks/children/children.ts';
 import { copyAnswer } from './answer-check.ts';
-import { LateAnswer } from './late-answer.ts';
+import { type Middleware, stateDiffersFrom } from './middleware.ts';
 import type { OwnParts } from './own-methods.ts';
 
 export interface CallParts extends OwnParts {
@@ -93,6 +90,8 @@ export class Call implements MethodCall {
   /** What `run()` or `start()` has thrown because its task was busy. */
   busyError: ReplyError | undefined;
   resumeError: ReplyError | undefined;
+  /** Undefined if the node has none. */
+  middleware: Middleware | undefined;
   readonly #owner: CallOwner;
   readonly #caller: Asker | undefined;
   /** The idempotency key, which makes the receipts. Only this class changes it. */
@@ -112,14 +111,8 @@ export class Call implements MethodCall {
   #sealed: Shadow | undefined;
   /** Why the answer was refused. */
   #unsendable: EncodeError | undefined;
-  /** Runs the middleware again. Undefined if the node has none. */
-  #filter: AnswerFilter | undefined;
-  /** Set if the middleware has got a stand-in. */
-  #late: LateAnswer | undefined;
   /** Set when a deferred outcome has left the gate. No other may overtake it while it is in middleware. */
   #hasSentLate = false;
-  /** The state when the middleware got an object that cannot be copied, and may lead into that state. */
-  #exposed: Shadow | undefined;
 
   /** @param keyed - undefined if the call has no idempotency key, or its method is not going to run */
   constructor(owner: CallOwner, caller?: Asker, isRepeatable = false, keyed?: Keyed) {
@@ -163,13 +156,13 @@ export class Call implements MethodCall {
       // the error, so the receipt gets one of its own.
       if (keyed !== undefined) keyed.outcome = { error: withCopiedData(replyFrom(partsOfReply(error))) };
       // This only notes the state, if `data` has a part that cannot be copied.
-      this.#copyForMiddleware(error.data);
+      this.middleware?.copy(error.data);
       throw withCopiedData(error);
     };
     return function (this: unknown, ...args) {
       const apply = (): unknown => Reflect.apply(method, this, args);
       const isRunning = handlers.running === call;
-      call.#late = call.#exposed = undefined;
+      call.middleware?.beginAttempt();
       try {
         // Middleware may call the method from a queue, which loses the handler's async context.
         const result = isRunning ? handlers.inside(apply) : apply();
@@ -182,51 +175,11 @@ export class Call implements MethodCall {
 
   /** Returns what the middleware gets for the result of the method or of a repetition. */
   shown(result: unknown): unknown {
+    if (this.middleware === undefined) return result;
     const isLate = result instanceof StartedRun || this.#deferredReply !== undefined;
-    if (!isLate) return isStream(result) ? result : this.#copyForMiddleware(result);
+    if (!isLate) return isStream(result) ? result : this.middleware.copy(result);
     // The outcome of a child goes through the outbox, and so passes no middleware.
-    if (this.#filter === undefined || this.#sender === 'parent') return result;
-    this.#late = new LateAnswer(result);
-    return this.#late.standIn;
-  }
-
-  #copyForMiddleware(value: unknown): unknown {
-    if (this.#filter === undefined) return value;
-    const { transaction, handlers } = this.#owner.parts;
-    return copyForMiddleware(value, () => {
-      if (handlers.running === this)
-        this.#exposed = capture(transaction.value, transaction.shadow, 'self.state');
-    });
-  }
-
-  /** Runs the middleware, and returns the result of the handler. */
-  withMiddleware(work: () => unknown, filter: AnswerFilter): unknown {
-    this.#filter = filter;
-    const returned = (value: unknown): unknown => {
-      this.#checkExposedState();
-      return this.#late === undefined ? value : this.#late.returned(value);
-    };
-    return settle(work, returned, (error) => {
-      this.#checkExposedState();
-      if (this.#late === undefined) throw error;
-      return this.#late.thrown(error);
-    });
-  }
-
-  #checkExposedState(): void {
-    if (this.#exposed !== undefined && this.#differsFrom(this.#exposed))
-      throw new TypeError(
-        `aroundCall has changed self.state through an instance of a class in the answer of ${this.method}(). Answer with plain data, which is copied`,
-      );
-  }
-
-  #differsFrom(earlier: Shadow): boolean {
-    return !isEqual(earlier, capture(this.#owner.parts.transaction.value, earlier, 'self.state'));
-  }
-
-  /** Undefined if an answer that comes after the method need not pass the middleware. */
-  get #lateFilter(): AnswerFilter | undefined {
-    return this.#late?.isPassedOn ? undefined : this.#filter;
+    return this.#sender === 'parent' ? result : this.middleware.standIn(result);
   }
 
   cause(): string | undefined {
@@ -247,7 +200,8 @@ export class Call implements MethodCall {
   }
 
   #checkSealedState(): void {
-    if (this.#sealed !== undefined && this.#differsFrom(this.#sealed)) this.checkChange('change self.state');
+    if (this.#sealed !== undefined && stateDiffersFrom(this.#owner.parts, this.#sealed))
+      this.checkChange('change self.state');
   }
 
   /** Whether the call only resumes a stream. The stream's first call has committed the method's changes. */
@@ -383,7 +337,8 @@ export class Call implements MethodCall {
     if (!callId) return callId;
     // A server of an earlier release sends no hash, and could not read one in a ticket.
     const isOfPage = this.#caller instanceof PendingCall && Boolean(this.#caller.once?.callHash);
-    return callers.streams.follow(callId, (isOfPage && callers.find(callId)?.call) || '', this.#lateFilter);
+    const hash = (isOfPage && callers.find(callId)?.call) || '';
+    return callers.streams.follow(callId, hash, this.middleware?.lateFilter);
   }
 
   /** Called after the undo. A `ReplyError` is a deliberate answer, and any other error is a failure. */
@@ -494,7 +449,7 @@ export class Call implements MethodCall {
   #sendLate(outcome: Outcome, { reply, fail }: Deferred): void {
     if (this.#hasSentLate) return;
     this.#hasSentLate = true;
-    const filter = this.#caller?.settled ? undefined : this.#lateFilter;
+    const filter = this.#caller?.settled ? undefined : this.middleware?.lateFilter;
     if (filter !== undefined && isAnswering(outcome)) filter(() => resultOf(outcome)).then(reply, fail);
     else if ('value' in outcome) reply(outcome.value);
     else fail(outcome.error);

@@ -12,7 +12,7 @@
  *
  * - `committed-state.ts` starts the key, passes its messages on, and ends the key with its process.
  * - `state-actor.ts` finds the method for a message, and runs it as a handler. `call.ts` commits that
- *   handler, and answers its caller.
+ *   handler, and answers its caller. `middleware.ts` and `late-answer.ts` show that answer to `aroundCall`.
  * - `own-methods.ts` routes Beamish's own messages, and `commands.ts` those of an operator.
  * - `state-self.ts` is the user's `self`, and `gated-self.ts` lets its messages wait at the gate.
  * - `durable-key.ts` makes and holds the key's parts, and tells how to add one.

@@ -46,6 +46,7 @@ import { Call, type CallOwner, type CallParts } from './call.ts';
 import { GatedSelf } from './gated-self.ts';
 import type { HeldReceipts } from './held-receipts.ts';
 import { filterFor } from './late-answer.ts';
+import { Middleware } from './middleware.ts';
 import { isOwnMethod, ownMethodOf } from './own-methods.ts';
 import type { SelfParts } from './state-self.ts';
 
@@ -145,8 +146,9 @@ export class StateActor extends ActorBehaviour implements CallOwner {
       // A resume ends a microtask later, so that a `self.commit()` without `await` is still a part of it.
       const work = call.isResume ? async () => invoke() : invoke;
       if (this.parts.life.system.aroundCall === undefined) return this.parts.handlers.run(work, call);
-      const filter = filterFor(this.#process, name, args, context);
-      return this.parts.handlers.run(() => call.withMiddleware(work, filter), call);
+      const middleware = new Middleware(this.parts, call, filterFor(this.#process, name, args, context));
+      call.middleware = middleware;
+      return this.parts.handlers.run(() => middleware.run(work), call);
     };
     if (!(caller instanceof PendingCall) || caller.once === undefined) {
       const call = new Call(this, caller);
