@@ -181,7 +181,14 @@ export function statesCases(make: () => Storage, { isBuiltIn = true } = {}): voi
     await states(storage).copy(second, { entities });
     await expect(withNode(second, [Cart], async () => {})).rejects.toThrow(unfinished);
     if (isBuiltIn) expect(await states(storage).list()).toEqual(['cart/eve', 'till']);
-    expect(await source.copy(storage, { entities: ['cart'] })).toEqual(done(3));
+    // The source may have removed this key since.
+    expect(await source.copy(storage, { entities: ['cart'] })).toEqual({
+      ...done(3),
+      conflicts: ['cart/eve'],
+    });
+    await expect(withNode(storage, [Cart], async () => {})).rejects.toThrow(unfinished);
+    await states(storage).remove('cart/eve');
+    expect(await source.copy(storage, { entities: ['cart'] })).toEqual(done(0, 3));
     await withNode(storage, [Cart], async (node) =>
       expect(await node.call(Cart('ada'), 'items')).toEqual(ADA.state.items),
     );

@@ -209,16 +209,40 @@ describe('copy', () => {
     expect(await states(target).list('cart')).toContain('cart/own');
   });
 
-  it('of a source in use is refused by an unfinished copy, whose mark stays', async () => {
-    const [source, target] = [files(newFolder()), memory()];
-    await states(await shop()).copy(source);
-    const save: Storage['save'] = (key, ...rest) =>
-      key === 'cart/ada' ? Promise.reject(new Error('no room')) : target.save(key, ...rest);
-    await states(source).copy({ ...target, save });
-    await withNode(source, [Cart], () =>
-      expect(states(source).copy(target)).rejects.toThrow('has keys of cart already'),
-    );
-    expect(await target.keys('beamish.copy')).toEqual(['cart']);
+  it.each([false, true])(
+    'after one in which a key has failed brings no removed key back (a copy in use between: %s)',
+    async (isInUse) => {
+      const [source, target] = [files(newFolder()), memory()];
+      await states(await shop()).copy(source);
+      await states(source).put('cart/ben', { items: [] });
+      const save: Storage['save'] = (key, ...rest) =>
+        key === 'cart/ada' ? Promise.reject(new Error('no room')) : target.save(key, ...rest);
+      await states(source).copy({ ...target, save });
+      if (isInUse) await withNode(source, [Cart], () => states(source).copy(target));
+      await states(source).remove('cart/ben');
+      expect((await states(source).copy(target)).conflicts).toEqual(['cart/ben']);
+      expect(await target.keys('beamish.copy')).toEqual(['cart']);
+      await states(source).copy(target, { overwrite: true });
+      expect(await states(target).list()).toEqual(await states(source).list());
+      expect(await target.keys('beamish.copy')).toEqual([]);
+    },
+  );
+
+  it('after an interruption ends also for an entity whose last key the source has removed', async () => {
+    const [source, target] = [memory(), files(newFolder())];
+    for (const key of ['cart/ada', 'job/1']) await states(source).put(key, {});
+    const onProgress = ({ done }) => {
+      if (done === 2) throw new Error('enough');
+    };
+    await expect(states(source).copy(target, { onProgress })).rejects.toThrow('enough');
+    await changeCopyMark(target, 'other', () => true);
+    await states(source).remove('job/1');
+    expect((await states(source).copy(target)).conflicts).toEqual(['job/1']);
+    await states(source).copy(target, { overwrite: true });
+    expect([await states(target).list(), await target.keys('beamish.copy')]).toEqual([
+      ['cart/ada'],
+      ['other'],
+    ]);
   });
 
   describe('after a copy of a source in use', () => {

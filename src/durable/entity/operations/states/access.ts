@@ -183,28 +183,32 @@ export class Access {
 
   /**
    * Marks the entities during the work, which may add to `lacking`. Those marks stay, or all if it fails.
-   * @param work - gets the entities whose mark was `trial`, and all that had a mark
+   * @param isOfAll - whether the work also ends the copies of further entities whose mark is `fresh`
+   * @param work - gets the entities whose mark was `fresh`, and all that had a mark
    */
   async whileMarked(
     lacking: ReadonlySet<string>,
-    work: (trials: string[], marked: string[]) => Promise<void>,
+    isOfAll: boolean,
+    work: (fresh: string[], marked: string[]) => Promise<void>,
   ): Promise<void> {
     const keeper = keeperOfMarks(this.#given);
-    const trials: string[] = [];
+    const fresh: string[] = [];
     const marked: string[] = [];
-    const all = [...new Set([...this.#entities, ...lacking])];
+    const own = new Set([...this.#entities, ...lacking]);
+    const markOne = async (entity: string): Promise<void> => {
+      const mark = await changeCopyMark(limited(keeper, clock), entity, (old) => {
+        if (old !== undefined) marked.push(entity);
+        return old === 'fresh' ? old : true;
+      });
+      if (mark === 'fresh' && (isOfAll || this.#entities.includes(entity))) fresh.push(entity);
+    };
     copyTargets.add(keeper);
     try {
-      await forEachKey(all, async (entity) => {
-        const mark = await changeCopyMark(limited(keeper, clock), entity, (old) => {
-          if (old !== undefined) marked.push(entity);
-          return old === 'trial' ? old : true;
-        });
-        if (mark === 'trial' && this.#entities.includes(entity)) trials.push(entity);
-      });
-      await work(trials, marked);
-      const complete = all.filter((entity) => !lacking.has(entity));
-      await this.mark(complete, undefined);
+      await forEachKey(own, markOne);
+      // A new target can be read only after its first write.
+      if (isOfAll) await forEachKey(new Set(await this.unfinished()).difference(own), markOne);
+      await work(fresh, marked);
+      await this.mark([...own.union(new Set(fresh)).difference(lacking)], undefined);
     } finally {
       copyTargets.delete(keeper);
     }

@@ -1,11 +1,11 @@
 /**
  * Copies the values of keys. The target is marked meanwhile, and a second run compares the values.
  *
- * If a host uses the source, the keys are from different moments, so the marks of its entities stay. Such a
- * *trial* can hold keys that the source changes or removes later. The next copy lists both as conflicts, and
- * the mark stays until none is left. Only `overwrite` resolves them, because the target may have got data of
- * its own since. A target that has keys of that entity already takes no trial, because no later copy could
- * tell the two apart.
+ * The mark of an entity stays if the copy is interrupted, a key fails, or a host uses the source. The source
+ * may then change or remove keys that the target has. If the mark is `fresh`, the next copy lists both kinds
+ * as conflicts, and the mark stays until none is left. Only `overwrite` resolves them, because the target may
+ * have got data of its own since. A target that had keys of that entity before takes no copy of a source in
+ * use, because no later copy could tell the two apart.
  */
 import { messageOf, OptionsError } from '../../../../core/errors.ts';
 import { entityOf } from '../../../storage/contract/reader.ts';
@@ -38,8 +38,9 @@ export interface CopyOptions {
   readonly as?: string | undefined;
   /**
    * Whether a different state in the target is replaced. A key with many rows, events or idempotency keys
-   * loses that state when their copy begins. After a copy of a source in use, it also deletes the keys that
-   * the source lacks, unless the target had keys of that entity before. @default false
+   * loses that state when their copy begins. After a copy that has not finished, or whose source was in use,
+   * it also deletes the keys that the source lacks, unless the target had keys of that entity before that
+   * copy. @default false
    */
   readonly overwrite?: boolean | undefined;
   /** Called after each key. */
@@ -219,7 +220,7 @@ async function copyWatched(
     return [...changed, ...[...arrived.keys()].filter((one) => arrived.get(one) !== same.get(one))];
   };
 
-  /** Looks for the keys of a trial that the source does not have. */
+  /** Looks for the keys of an earlier copy that the source does not have. */
   const checkLeftovers = async (name: string): Promise<void> => {
     const present = new SortedKeys();
     await present.addAll(keysOf(target, name, singletons.has(name)));
@@ -238,34 +239,27 @@ async function copyWatched(
     [...watch.seen.keys()].filter((one) => entities?.includes(one) ?? names.has(one));
   let used: string[] = [];
   let occupied: string | undefined;
-  await target.whileMarked(incomplete, async (trials, marked) => {
+  await target.whileMarked(incomplete, entities === undefined, async (fresh, marked) => {
     const empty = new Set<string>();
     for (const name of names) if (await isEmpty(keysOf(target, name, singletons.has(name)))) empty.add(name);
     if (!source.isReadTwice)
-      occupied = hosted().find((one) => !empty.has(renamed(one)) && !trials.includes(renamed(one)));
+      occupied = hosted().find((one) => !empty.has(renamed(one)) && !fresh.includes(renamed(one)));
     if (occupied !== undefined) {
       // Nothing is copied, so the marks stay as they were.
       incomplete.clear();
       for (const name of marked) incomplete.add(name);
       return;
     }
-    const markTrials = (some: readonly string[]): Promise<void> =>
-      target.mark(
-        [...new Set(some.map(renamed))].filter((name) => empty.has(name)),
-        'trial',
-      );
-    // A trial is often interrupted.
-    if (!source.isReadTwice) await markTrials(hosted());
+    await target.mark([...empty], 'fresh');
     await forEachKey(keys, copyAndCount);
-    for (const name of trials) await checkLeftovers(name);
-    for (const key of conflicts) if (trials.includes(entityOf(key))) incomplete.add(entityOf(key));
+    for (const name of fresh) await checkLeftovers(name);
+    for (const key of conflicts) if (fresh.includes(entityOf(key))) incomplete.add(entityOf(key));
     // The target's own record may accept code that has never met these keys.
     for (const entity of arrived.keys())
       await target.setFieldRecord(as ?? entity, await source.fieldRecord(entity));
     for (const { key } of failed) incomplete.add(as ?? entityOf(key));
     await watch.look();
     used = [...new Set(source.isReadTwice ? await changedEntities() : hosted())].sort();
-    await markTrials(used);
     for (const entity of used) incomplete.add(renamed(entity));
     // Senders need no node, so they may have gone on during the copy.
     await source.checkNoSends(entities);

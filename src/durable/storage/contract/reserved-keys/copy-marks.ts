@@ -20,10 +20,10 @@ export const keeperOfMarks = (storage: Storage): Storage => unwrappedOf(storage)
 export const copyTargets = shared('storage.copyTargets', () => new WeakSet<Storage>());
 
 /**
- * The value of a mark, which hosts ignore. `trial` says that all of the entity's keys have come from a source
- * in use, so a later copy also looks for those that the source has removed.
+ * The value of a mark, which hosts ignore. `fresh` says that the target had no key of the entity when the mark
+ * was set, so a later copy also looks for keys that the source has removed.
  */
-export type CopyMark = true | 'trial';
+export type CopyMark = true | 'fresh';
 
 /** Returns the new value. @param change - gets the old value. Undefined is no mark */
 export async function changeCopyMark(
