@@ -488,6 +488,13 @@ describe.each(
     expect(cluster.timeline.toString()).toMatch(
       naming('order/7', 'invoke "b"', 'state "open"', 'STATECHART_INVOKE_NOT_RUNNING'),
     );
+    // Only an event can start a machine.
+    expect(cluster.timeline.toString()).not.toContain('`upgrade`');
+    await deploy(
+      machine(waiting({}, { state: { invoke: { id: 'c', src: 'pay' } } }), { actors: { pay: idle } }),
+    );
+    await snapshot();
+    expect(cluster.timeline.toString()).toMatch(naming('`upgrade`', 'key "c"', 'src "pay"'));
   });
 
   it('an invoke starts with its input if upgrade adds the child that the log names', async () => {

@@ -22,7 +22,8 @@ const lists = shared('transfers', () => new WeakMap<object, readonly ArrayBuffer
  * buffers. Nothing moves in a generator's item, in a message to a worker's pid or to another node, or with
  * `isolation: 'process'`.
  *
- * @param buffers - the buffers to move. @default those in `value`, except where a view shows only a part
+ * @param buffers - the buffers to move. @default those in the plain objects, arrays, maps and sets of
+ *   `value`, except where a view shows only a part
  * @returns `value` itself
  */
 export function transfer<T extends object>(value: T, buffers: readonly ArrayBuffer[] = buffersIn(value)): T {

@@ -1,5 +1,5 @@
 /** No alarm is lost for lack of its handler. */
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { type EntitySelf, entity, memory } from '../../../../src/index.ts';
 import { naming } from '../../../support/messages.ts';
 import { useCluster } from '../../../support/simulated.ts';
@@ -7,10 +7,12 @@ import { useCluster } from '../../../support/simulated.ts';
 const cluster = useCluster({ seed: 1 });
 
 describe.each([{ state: {} }, {}])('an entity with the options %o', (options) => {
+  const inMethod = vi.fn();
+
   async function start(setup: (self: EntitySelf) => unknown, storage = memory()) {
     const methods = async (self: EntitySelf) => {
       await setup(self);
-      return { plan: () => self.alarm({ in: 1_000 }), handle: () => self.onAlarm(() => {}) };
+      return { plan: () => self.alarm({ in: 1_000 }), handle: () => self.onAlarm(() => inMethod()) };
     };
     const Bill = entity('bill', options as { state: object }, methods);
     const node = await cluster.start('a@a.sim', { entities: [Bill], storage });
@@ -27,9 +29,11 @@ describe.each([{ state: {} }, {}])('an entity with the options %o', (options) =>
   });
 
   it('may set the same handler twice, and another one in a method', async () => {
-    const handler = () => {};
+    const handler = vi.fn();
     const bill = await start((self) => [self.onAlarm(handler), self.onAlarm(handler)]);
-    await expect(cluster.run(bill.handle())).resolves.toBeUndefined();
+    await cluster.run(bill.handle().then(() => bill.plan()));
+    await cluster.advance(5_000);
+    expect([handler.mock.calls.length, inMethod.mock.calls.length]).toEqual([0, 1]);
   });
 
   it('keeps an alarm until its code has a handler', async () => {

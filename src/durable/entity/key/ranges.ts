@@ -57,7 +57,9 @@ export interface OtherType extends Bounds {
 
 /** Returns the parts of the order that these bounds cannot be compared with. `null` is in none of them. */
 export function otherTypes(from: unknown, to: unknown): OtherType[] {
-  return [...unlike('from', from), ...unlike('to', to)];
+  // No value is below `null`, so such a bound is a missing one by mistake.
+  const ofTo: OtherType[] = to === null ? [{ option: 'to', ...NOT_NULL }] : unlike('to', to);
+  return [...unlike('from', from), ...ofTo];
 }
 
 /** A bound that stands for no limit, as `from: 0` and `to: '\uffff'` do, suits each type that it keeps. */

@@ -94,6 +94,7 @@ it('a bound of another type than the default of its field is refused', async () 
   );
   expect(await errorOf(new Date(0), { to: '1970' })).toContain('"1970"');
   expect(await errorOf(0, { to: new Date(1) })).toContain('cannot compare');
+  expect(await errorOf(0, { to: null })).toMatch(/^OptionsError: to: .*null/);
   expect(await errorOf(0n, { from: 1 })).toContain('cannot compare');
   expect(await errorOf(-1n, { from: 0 })).toContain('cannot compare');
   expect(await errorOf(false, { from: 0 })).toContain('cannot compare');
