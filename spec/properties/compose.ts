@@ -140,7 +140,8 @@ async function runTrees(seed: number): Promise<void> {
 
   cluster.always(() => workload.problem ?? true);
   await reviveServers();
-  await cluster.until(converged, { withinMs: MINUTE });
+  // A fault at a write of the start can be a silent death, which takes more than a tick time to notice.
+  await cluster.until(converged, { withinMs: 5 * MINUTE });
   for (let round = 0; round < ROUNDS; round += 1) {
     traffic();
     await cluster.advance(random.between(0, pick(random, [100, 4_000])));

@@ -166,7 +166,8 @@ export async function limitsHold(seed: number): Promise<void> {
 
   cluster.always(() => provider.problem ?? true);
   await reviveServers();
-  await cluster.until(converged, { withinMs: MINUTE });
+  // A fault at a write of the start can be a silent death, which takes more than a tick time to notice.
+  await cluster.until(converged, { withinMs: 5 * MINUTE });
   await cluster.advance(5_000);
   for (let round = 0; round < ROUNDS; round += 1) {
     await traffic();
