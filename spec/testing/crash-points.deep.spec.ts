@@ -41,7 +41,17 @@ it('a write is lost in one run and lands unanswered in another, and the node com
     ONE_SEED,
   );
   expect(seen).toEqual(['1, stored 1', 'no answer, stored 0', 'no answer, stored 1', '1, stored 1']);
-  expect(explored).toEqual({ runs: 3, steps: [], crashPoints: ['counter: a change of the state'] });
+  expect(explored).toEqual({
+    runs: 3,
+    steps: [],
+    crashPoints: ['counter: a change of the state'],
+    outages: [],
+    answers: [],
+    cancellations: [],
+    requests: [],
+    sends: [],
+    failedRuns: [],
+  });
   expect(printed).toBe(
     'explore: reached in 3 runs:\n  steps: 0\n  crash points: 1\n    counter: a change of the state\n',
   );

@@ -13,7 +13,7 @@ describe('postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
 
   it('reads few rows among 100,000 with alarms, also with plans from when the table was empty', async () => {
     const [schema, keys] = [newSchema(), roomKeys(100_000)];
-    // With one connection and an open transaction, the server's counters are exact.
+    // With one connection that reports its counters on demand, they are exact.
     const pool = new pg.Pool({ connectionString: running.server.url, max: 1, idleTimeoutMillis: 0 });
     onTestFinished(() => pool.end());
     const storage = storageAt(pool, { schema, timeout: 300_000, connectTimeout: 300_000 });
@@ -26,14 +26,16 @@ describe('postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
     await Promise.all(keys.map((_, at) => save(at)));
     expect(await storage.keys('room')).toHaveLength(keys.length);
 
-    const counted = async (work: () => Promise<unknown>) => {
+    const counters = async () => {
+      await pool.query('SELECT pg_stat_force_next_flush()');
       const sql = `SELECT sum(seq_tup_read + idx_tup_fetch)::int AS read, sum(n_tup_hot_upd)::int AS hot
-        FROM pg_stat_xact_user_tables WHERE schemaname = '${schema}'`;
-      await pool.query('BEGIN ISOLATION LEVEL READ COMMITTED');
-      const [before] = (await pool.query(sql)).rows;
+        FROM pg_stat_user_tables WHERE schemaname = '${schema}'`;
+      return (await pool.query(sql)).rows[0];
+    };
+    const counted = async (work: () => Promise<unknown>) => {
+      const before = await counters();
       await work();
-      const [after] = (await pool.query(sql)).rows;
-      await pool.query('COMMIT');
+      const after = await counters();
       return { read: after.read - before.read, hot: after.hot - before.hot };
     };
     const some = Array.from({ length: 100 }, (_, at) => 1_000 * at);
