@@ -21,7 +21,7 @@ export const STORAGE_KINDS = ['direct', 'whole', 'appending'] as const;
 export type StorageKind = (typeof STORAGE_KINDS)[number];
 
 /** Called before and after a write lands. If it throws, the write is rejected. */
-export type WriteHook = (when: 'before' | 'after', writer: string) => void;
+export type WriteHook = (when: 'before' | 'after', writer: string, key: string) => void;
 
 /** A storage that knows which states are durable, and checks that each write only adds new entries. */
 export class LedgerStorage {
@@ -41,10 +41,10 @@ export class LedgerStorage {
     const inner = memory() as AppendingStorage;
     const real = { ...inner };
     const write = async (writer: string, ...args: Parameters<AppendingStorage['save']>): Promise<void> => {
-      this.hook('before', writer);
+      this.hook('before', writer, args[0]);
       await real.save(...args);
       this.#landed(args[0].split('/')[1]!, args[1]);
-      this.hook('after', writer);
+      this.hook('after', writer, args[0]);
     };
     const slow: AppendingStorage = {
       ...real,

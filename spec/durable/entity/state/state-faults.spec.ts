@@ -28,8 +28,9 @@ async function run(kind: StorageKind, fault: (typeof FAULTS)[number], point: num
   const workload = new LedgerWorkload(storage);
   let points = 0;
   storage.cluster = cluster;
-  storage.hook = (_when, writer) => {
-    if (points++ !== point) return;
+  storage.hook = (_when, writer, key) => {
+    // Hosts also write while they start, to prove that they share a storage.
+    if (key !== `ledger/${KEY}` || points++ !== point) return;
     if (fault !== 'gets an error of the storage') cluster.crash(writer, { silently: fault !== 'is killed' });
     throw new Error('the write has failed');
   };
@@ -45,7 +46,9 @@ async function run(kind: StorageKind, fault: (typeof FAULTS)[number], point: num
   const events = workload.follow(client, KEY);
   for (const row of SCRIPT) {
     void workload.stream(client, KEY);
-    await cluster.run(Promise.all(row.map((method) => workload.call(client, KEY, method, true))));
+    await cluster.run(Promise.all(row.map((method) => workload.call(client, KEY, method, true))), {
+      withinMs: 100_000,
+    });
   }
   await cluster.until(() => events.length >= ENTRIES.length, { withinMs: 100_000 });
   expect(storage.entriesOf(KEY)).toEqual(ENTRIES);
