@@ -82,10 +82,11 @@ it('copies() restores rows on a new node, and they can be copied out', async () 
   await expectBoards(target);
 });
 
-it.each([memory, jsonStorage])('rows move with their key to a host with another $name', async (make) => {
-  const start = await cluster();
-  const [first, second] = [await start(memory()), await start(make())];
+it.each([memory, jsonStorage])('rows move with their key to another host of %o', async (make) => {
+  const [start, storage] = [await cluster(), make()];
+  const first = await start(storage);
   await fillBoards(first);
+  const second = await start(storage);
   await second.connect(first.name);
   await expect.poll(() => first.inspect().entities.hosted.board!.shards).toBeLessThan(1_024);
   await first.stop({ drain: 60_000 });
