@@ -99,10 +99,10 @@ it('copy reports damaged keys and conflicts with exit code 1, and put --repair m
     code: 1,
     out: [
       'copied 2 keys',
-      'till has another state in the target',
+      'till differs between the source and the target',
       expect.stringMatching(/^cart\/ada has failed: .*damaged/),
     ],
-    err: `beamish: nodes refuse cart in ${to.slice('files:'.length)} until a copy succeeds\nbeamish: the copy lacks 2 keys. To replace the states in the target, add --overwrite, which also deletes those of the named keys that the source lacks. To replace a damaged value, run: beamish states put STORAGE ENTITY/KEY FILE --repair`,
+    err: `beamish: nodes refuse cart in ${to.slice('files:'.length)} until a copy succeeds\nbeamish: the copy has left out 2 keys. To replace the states in the target, add --overwrite, which also deletes those of the named keys that the source lacks. To replace a damaged value, run: beamish states put STORAGE ENTITY/KEY FILE --repair`,
   });
   const file = fileWith('{"state":{},"version":2,"idempotencyKeys":3}');
   expect((await runStates('show', from, 'cart/ada')).err).toMatch(/states put .* --repair$/);

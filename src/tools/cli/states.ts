@@ -401,7 +401,7 @@ async function copy({ input, io, saved, needsRepair, args: [to = '', ...entities
       ? '. To replace the states in the target, add --overwrite, which also deletes those of the named keys that the source lacks'
       : '';
   const repair = needsRepair() ? REPAIR_ADVICE : '';
-  throw new Error(`the copy lacks ${keysText(conflicts.length + failed.length)}${advice}${repair}`);
+  throw new Error(`the copy has left out ${keysText(conflicts.length + failed.length)}${advice}${repair}`);
 }
 
 function reportLines({ copied, unchanged, conflicts, failed }: CopyReport): string[] {
@@ -411,7 +411,7 @@ function reportLines({ copied, unchanged, conflicts, failed }: CopyReport): stri
   ];
   return [
     `copied ${keysText(copied)}${unchanged > 0 ? `, and the target had ${unchanged} already` : ''}`,
-    ...some(conflicts.map((key) => `${printable(key)} has another state in the target`)),
+    ...some(conflicts.map((key) => `${printable(key)} differs between the source and the target`)),
     ...some(failed.map(({ key, error }) => `${printable(key)} has failed: ${printable(error)}`)),
   ];
 }

@@ -23,6 +23,7 @@ import {
   states,
 } from '../../../../../src/index.ts';
 import { converged, SimCluster } from '../../../../../src/testing/index.ts';
+import { naming } from '../../../../support/messages.ts';
 import { jsonStorage } from '../../../storage/storage-backends.ts';
 import {
   ADA,
@@ -197,7 +198,7 @@ describe('copy', () => {
     await states(await shop()).copy(source);
     await states(target).put('cart/own', {});
     // A copy passes the marks of its source on, also for an entity without keys.
-    await changeCopyMark(source, 'other', () => true);
+    await changeCopyMark(source, 'other', () => ({ source: 'elsewhere' }));
     await withNode(source, [Cart], () =>
       expect(states(source).copy(target)).rejects.toThrow('has keys of cart already'),
     );
@@ -228,22 +229,38 @@ describe('copy', () => {
     },
   );
 
-  it('after an interruption ends also for an entity whose last key the source has removed', async () => {
+  it('after an interruption keeps the mark of an entity whose last key the source has removed', async () => {
     const [source, target] = [memory(), files(newFolder())];
     for (const key of ['cart/ada', 'job/1']) await states(source).put(key, {});
     const onProgress = ({ done }) => {
       if (done === 2) throw new Error('enough');
     };
     await expect(states(source).copy(target, { onProgress })).rejects.toThrow('enough');
-    await changeCopyMark(target, 'other', () => true);
     await states(source).remove('job/1');
-    expect((await states(source).copy(target)).conflicts).toEqual(['job/1']);
     await states(source).copy(target, { overwrite: true });
-    expect([await states(target).list(), await target.keys('beamish.copy')]).toEqual([
-      ['cart/ada'],
-      ['other'],
-    ]);
+    expect(await target.keys('beamish.copy')).toEqual(['job']);
   });
+
+  it.each([false, true])(
+    'of a second source waits until the first is whole (own keys: %s)',
+    async (hasOwn) => {
+      const [first, second, target] = [files(newFolder()), files(newFolder()), memory()];
+      if (hasOwn) await states(target).put('cart/own', {});
+      for (const key of ['cart/a1', 'cart/a2']) await states(first).put(key, {});
+      for (const key of ['cart/b1', 'job/b2']) await states(second).put(key, {});
+      const save: Storage['save'] = (key, ...rest) =>
+        key === 'cart/a2' ? Promise.reject(new Error('no room')) : target.save(key, ...rest);
+      await states(first).copy({ ...target, save });
+      await expect(states(second).copy(target, { overwrite: true })).rejects.toThrow(
+        naming('cart', first.place!, 'beamish.copy/cart'),
+      );
+      expect(await target.keys('beamish.copy')).toEqual(['cart']);
+      expect(await states(first).copy(target)).toEqual(done(1, 1));
+      expect(await states(second).copy(target, { overwrite: true })).toEqual(done(2));
+      expect(await states(target).list()).toHaveLength(hasOwn ? 5 : 4);
+      expect(await target.keys('beamish.copy')).toEqual([]);
+    },
+  );
 
   describe('after a copy of a source in use', () => {
     async function trial() {
@@ -266,7 +283,7 @@ describe('copy', () => {
     it('from another source keeps the keys, and the mark', async () => {
       const [{ target }, other] = [await trial(), memory()];
       await states(other).put('cart/new', { items: [] });
-      await states(other).copy(target);
+      await expect(states(other).copy(target)).rejects.toThrow('has not finished');
       expect(await states(target).list('cart')).toContain('cart/ada');
       expect(await target.keys('beamish.copy')).toEqual(['cart']);
     });

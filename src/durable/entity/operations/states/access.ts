@@ -182,33 +182,28 @@ export class Access {
   }
 
   /**
-   * Marks the entities during the work, which may add to `lacking`. Those marks stay, or all if it fails.
-   * @param isOfAll - whether the work also ends the copies of further entities whose mark is `fresh`
-   * @param work - gets the entities whose mark was `fresh`, and all that had a mark
+   * Marks the entities, and those of `lacking`, during the work. That may add to `lacking`, whose marks then
+   * stay. All stay if the work fails.
+   * @param work - gets the marks that were there already, which are unchanged
    */
   async whileMarked(
+    mark: CopyMark,
     lacking: ReadonlySet<string>,
-    isOfAll: boolean,
-    work: (fresh: string[], marked: string[]) => Promise<void>,
+    work: (earlier: ReadonlyMap<string, CopyMark>) => Promise<void>,
   ): Promise<void> {
     const keeper = keeperOfMarks(this.#given);
-    const fresh: string[] = [];
-    const marked: string[] = [];
-    const own = new Set([...this.#entities, ...lacking]);
-    const markOne = async (entity: string): Promise<void> => {
-      const mark = await changeCopyMark(limited(keeper, clock), entity, (old) => {
-        if (old !== undefined) marked.push(entity);
-        return old === 'fresh' ? old : true;
-      });
-      if (mark === 'fresh' && (isOfAll || this.#entities.includes(entity))) fresh.push(entity);
-    };
+    const earlier = new Map<string, CopyMark>();
+    const all = new Set([...this.#entities, ...lacking]);
     copyTargets.add(keeper);
     try {
-      await forEachKey(own, markOne);
-      // A new target can be read only after its first write.
-      if (isOfAll) await forEachKey(new Set(await this.unfinished()).difference(own), markOne);
-      await work(fresh, marked);
-      await this.mark([...own.union(new Set(fresh)).difference(lacking)], undefined);
+      await forEachKey(all, (entity) =>
+        changeCopyMark(limited(keeper, clock), entity, (old) => {
+          if (old !== undefined) earlier.set(entity, old);
+          return old ?? mark;
+        }),
+      );
+      await work(earlier);
+      await this.mark([...all.difference(lacking)], undefined);
     } finally {
       copyTargets.delete(keeper);
     }
@@ -216,7 +211,7 @@ export class Access {
 
   mark(entities: readonly string[], mark: CopyMark | undefined): Promise<void> {
     const keeper = limited(keeperOfMarks(this.#given), clock);
-    return forEachKey(entities, async (entity) => void (await changeCopyMark(keeper, entity, () => mark)));
+    return forEachKey(entities, (entity) => changeCopyMark(keeper, entity, () => mark));
   }
 
   /**

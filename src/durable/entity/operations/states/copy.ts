@@ -1,14 +1,16 @@
 /**
  * Copies the values of keys. The target is marked meanwhile, and a second run compares the values.
  *
- * The mark of an entity stays if the copy is interrupted, a key fails, or a host uses the source. The source
- * may then change or remove keys that the target has. If the mark is `fresh`, the next copy lists both kinds
- * as conflicts, and the mark stays until none is left. Only `overwrite` resolves them, because the target may
+ * The mark of an entity stays if the copy is interrupted, a key fails, or a host uses the source. Until a
+ * copy from that source has finished, the target takes the entity from no other. The source may meanwhile
+ * change or remove keys that the target has. If the mark `isFresh`, the next copy lists both kinds as
+ * conflicts, and the mark stays until none is left. Only `overwrite` resolves them, because the target may
  * have got data of its own since. A target that had keys of that entity before takes no copy of a source in
  * use, because no later copy could tell the two apart.
  */
 import { messageOf, OptionsError } from '../../../../core/errors.ts';
 import { entityOf } from '../../../storage/contract/reader.ts';
+import { COPY_MARKS, type CopyMark } from '../../../storage/contract/reserved-keys/copy-marks.ts';
 import { isStaged } from '../../../storage/formats/envelope.ts';
 import { SortedKeys } from '../../../storage/formats/sorted-keys.ts';
 import { openSteps, type Value } from '../stored-value.ts';
@@ -55,7 +57,7 @@ export interface CopyReport {
   readonly copied: number;
   /** How many keys the target had already, with the same value. */
   readonly unchanged: number;
-  /** The keys of the target that differ from the source, and were kept. */
+  /** The keys of the target that were kept, although they differ from the source, or it has removed them. */
   readonly conflicts: readonly string[];
   /** The keys of the source that could not be read, written or renamed. */
   readonly failed: readonly { readonly key: string; readonly error: string }[];
@@ -238,19 +240,33 @@ async function copyWatched(
   const hosted = (): string[] =>
     [...watch.seen.keys()].filter((one) => entities?.includes(one) ?? names.has(one));
   let used: string[] = [];
-  let occupied: string | undefined;
-  await target.whileMarked(incomplete, entities === undefined, async (fresh, marked) => {
-    const empty = new Set<string>();
-    for (const name of names) if (await isEmpty(keysOf(target, name, singletons.has(name)))) empty.add(name);
-    if (!source.isReadTwice)
-      occupied = hosted().find((one) => !empty.has(renamed(one)) && !fresh.includes(renamed(one)));
-    if (occupied !== undefined) {
+  const mark = { source: isRename ? `${entities![0]} in ${source.place}` : source.place };
+  /** @param unowned - the entities of which the target has no keys of its own */
+  const whyRefused = (
+    earlier: ReadonlyMap<string, CopyMark>,
+    unowned: readonly string[],
+  ): string | undefined => {
+    for (const [name, other] of earlier)
+      if (other.source !== mark.source)
+        return `a copy of ${name} from ${other.source} into ${target.place} has not finished, so nothing was copied. Finish it first. To give it up, remove the keys that it has copied, and then the key ${COPY_MARKS}/${name}`;
+    const occupied = source.isReadTwice ? undefined : hosted().find((one) => !unowned.includes(renamed(one)));
+    if (occupied === undefined) return undefined;
+    return `${watch.seen.get(occupied)} hosts ${occupied} in ${source.place}, and ${target.place} has keys of ${renamed(occupied)} already, so nothing was copied. Stop the nodes, or copy into an empty storage`;
+  };
+
+  let refusal: string | undefined;
+  await target.whileMarked(mark, incomplete, async (earlier) => {
+    const fresh = [...names].filter((name) => earlier.get(name)?.isFresh);
+    const empty: string[] = [];
+    for (const name of names) if (await isEmpty(keysOf(target, name, singletons.has(name)))) empty.push(name);
+    refusal = whyRefused(earlier, [...empty, ...fresh]);
+    if (refusal !== undefined) {
       // Nothing is copied, so the marks stay as they were.
       incomplete.clear();
-      for (const name of marked) incomplete.add(name);
+      for (const name of earlier.keys()) incomplete.add(name);
       return;
     }
-    await target.mark([...empty], 'fresh');
+    await target.mark(empty, { ...mark, isFresh: true });
     await forEachKey(keys, copyAndCount);
     for (const name of fresh) await checkLeftovers(name);
     for (const key of conflicts) if (fresh.includes(entityOf(key))) incomplete.add(entityOf(key));
@@ -265,10 +281,7 @@ async function copyWatched(
     await source.checkNoSends(entities);
     if (incomplete.size + conflicts.length === 0) await target.addStamps(stamps);
   });
-  if (occupied !== undefined)
-    throw new Error(
-      `${watch.seen.get(occupied)} hosts ${occupied} in ${source.place}, and ${target.place} has keys of ${renamed(occupied)} already, so nothing was copied. Stop the nodes, or copy into an empty storage`,
-    );
+  if (refusal !== undefined) throw new Error(refusal);
   if (used.length > 0) {
     const [why, cure] = source.isReadTwice
       ? [`${used[0]} has changed in ${source.place} during the copy`, 'Stop the changes']
@@ -277,7 +290,7 @@ async function copyWatched(
       `${why}, so the copied keys are from different moments, and nodes refuse ${used.map(renamed).join(', ')} in ${target.place}. ${cure}, and copy again with --overwrite`,
     );
   }
-  if (failed.length > 0)
+  if (failed.length > 0 || conflicts.some((key) => incomplete.has(entityOf(key))))
     target.warn(`nodes refuse ${[...incomplete].sort().join(', ')} in ${target.place} until a copy succeeds`);
   const missing = [...awaited].filter((entity) => entities?.includes(entity) === false).sort();
   if (missing.length > 0)

@@ -19,27 +19,28 @@ export const keeperOfMarks = (storage: Storage): Storage => unwrappedOf(storage)
 /** The keepers of marks into which this program copies now. */
 export const copyTargets = shared('storage.copyTargets', () => new WeakSet<Storage>());
 
-/**
- * The value of a mark, which hosts ignore. `fresh` says that the target had no key of the entity when the mark
- * was set, so a later copy also looks for keys that the source has removed.
- */
-export type CopyMark = true | 'fresh';
+/** The value of a mark, which hosts ignore. */
+export interface CopyMark {
+  /** Where the keys come from. Only a copy from there can finish the work. */
+  readonly source: string;
+  /** Set if the target had no key of the entity before. It must then end up with only the source's keys. */
+  readonly isFresh?: true;
+}
 
-/** Returns the new value. @param change - gets the old value. Undefined is no mark */
+/** @param change - gets the old value. Undefined is no mark */
 export async function changeCopyMark(
   keeper: Storage,
   entity: string,
-  change: (old: unknown) => CopyMark | undefined,
-): Promise<CopyMark | undefined> {
+  change: (old: CopyMark | undefined) => CopyMark | undefined,
+): Promise<void> {
   const key = `${COPY_MARKS}/${entity}`;
   const { state, token } = await keeper.open(key);
-  const mark = change(state);
+  const mark = change(state as CopyMark | undefined);
   await (mark ? keeper.save(key, mark, token, { shard: 0, alarm: undefined }) : keeper.remove(key, token));
-  return mark;
 }
 
 export const unfinishedCopy = (entity: string, place = 'the storage'): OptionsError =>
   new OptionsError(
     'storage',
-    `a copy of ${entity} into ${place} has not finished, so states may be missing. If it was interrupted, keys have failed, or nodes used its source, stop the nodes, and run the same "beamish states copy" again, in the last case with --overwrite. To do without the missing states, run: beamish states remove STORAGE ${COPY_MARKS}/${entity}`,
+    `a copy of ${entity} into ${place} has not finished, so states may be missing. If it was interrupted, keys have failed, or nodes used its source, stop the nodes, and run the same "beamish states copy" again, with --overwrite if the source has changed. If the source has no key of ${entity} any more, run "beamish states remove STORAGE ${entity} --all". Then, or to do without the missing states, run: beamish states remove STORAGE ${COPY_MARKS}/${entity}`,
   );
