@@ -423,7 +423,7 @@ describe('the project of `npx beamish new my-app`', { timeout: 600_000 }, () => 
     await failOver({ BEAMISH_HOST: '127.0.0.1' });
     expect(
       await server.query(
-        "SELECT key, state->'orders' AS orders FROM beamish.states WHERE entity <> 'beamish.fields'",
+        "SELECT key, state->'orders' AS orders FROM beamish.states WHERE entity NOT LIKE 'beamish.%'",
       ),
     ).toEqual([{ key: 'guest', orders: [{ item: 'tea', status: 'shipped' }] }]);
     expect(readdirSync(join(app, 'data'))).toEqual(['provider.log']);
