@@ -27,7 +27,7 @@ describe("postgres() on the app's pool", needs('PostgreSQL', 'PgBouncer'), () =>
       insert,
       orders: () => query(`TABLE ${schema}_orders`),
       stored: async () =>
-        (await query(`SELECT state FROM ${schema}.states WHERE entity <> 'beamish.fields'`)).map(
+        (await query(`SELECT state FROM ${schema}.states WHERE entity NOT LIKE 'beamish.%'`)).map(
           ({ state }) => state,
         ),
       async abandon(sql = `BEGIN; ${insert}`, count = 1) {

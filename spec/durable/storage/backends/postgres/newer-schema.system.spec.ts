@@ -34,7 +34,7 @@ describe('a migration by a newer release', needs('PostgreSQL', 'PgBouncer'), () 
   const migration = (schema: string, compatibleWith = VERSION + 1) => `LOCK ${schema}.beamish_version;
     UPDATE ${schema}.beamish_version SET version = ${VERSION + 1}, compatible_with = ${compatibleWith}`;
   const statesIn = async (schema: string) =>
-    (await query(`SELECT DISTINCT state FROM ${schema}.states WHERE entity <> 'beamish.fields'`)).map(
+    (await query(`SELECT DISTINCT state FROM ${schema}.states WHERE entity NOT LIKE 'beamish.%'`)).map(
       ({ state }) => state,
     );
 

@@ -62,7 +62,7 @@ describe('a promotion after commits with synchronous_commit = local', needs('Pos
     });
 
     const [row] = await server.query(
-      "SELECT state->'count' AS count FROM beamish.states WHERE entity <> 'beamish.fields'",
+      "SELECT state->'count' AS count FROM beamish.states WHERE entity NOT LIKE 'beamish.%'",
     );
     expect({ ...row, renewalWaits }).toEqual({ count: acknowledged, renewalWaits: true });
     expect(await patient.add()).toBeGreaterThan(acknowledged);

@@ -116,7 +116,7 @@ describe('a value in postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
     await node.client(Order('removed')).remove();
     await node.client(Order('read')).read();
     expect(
-      await query("SELECT key, state FROM $.states WHERE entity <> 'beamish.fields' ORDER BY key"),
+      await query("SELECT key, state FROM $.states WHERE entity NOT LIKE 'beamish.%' ORDER BY key"),
     ).toEqual(
       ['alarm', 'feed', 'once', 'plain', 'version'].map((key) => ({ key, state: { status: 'open' } })),
     );
