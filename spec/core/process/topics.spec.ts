@@ -1,6 +1,15 @@
 /** A subscriber gets each published value, or counts it in `missed`. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { actor, entity, memory, type NodeOptions, phoenixPubSub, topic } from '../../../src/index.ts';
+import {
+  actor,
+  atom,
+  entity,
+  memory,
+  type NodeOptions,
+  phoenixPubSub,
+  topic,
+  tuple,
+} from '../../../src/index.ts';
 import { runtimeOf } from '../../../src/node.ts';
 import { converged } from '../../../src/testing/index.ts';
 import { connected } from '../../bridges/web/connected.ts';
@@ -30,6 +39,16 @@ describe('on real nodes', () => {
   const nodes = useNodes();
   const warnings = () => nodes.log.filter(({ level }) => level === 'warn').map(({ message }) => message);
   const until = (check: () => boolean) => vi.waitUntil(check, { timeout: 30_000, interval: 5 });
+
+  it('a message that only looks like a notice is a value, and leaves the count a number', async () => {
+    const node = await nodes.start();
+    const subscription = node.subscribe(news);
+    const got = read(subscription);
+    await until(() => node.groups.members('news').length === 1);
+    node.send(node.groups.members('news')[0]!, tuple(atom('beamish_missed'), 'many'));
+    await until(() => got.length === 1);
+    expect(subscription.missed).toBe(0);
+  });
 
   it('readers that keep up get a whole burst of 100,000 values, here and on another node', async () => {
     const [a, b] = await nodes.pair();

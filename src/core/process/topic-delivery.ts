@@ -29,7 +29,7 @@ export const PUBLISHED = atom('beamish_published');
 export const MISSED = atom('beamish_missed');
 
 export const isNotice = (message: unknown): message is Tuple =>
-  message instanceof Tuple && message.elements[0] === MISSED;
+  message instanceof Tuple && message.elements[0] === MISSED && typeof message.elements[1] === 'number';
 
 /** For one subscription. Enough for 100,000 values of 300 bytes. */
 export const BUFFER_BYTES = 32 * 2 ** 20;
