@@ -144,3 +144,11 @@ describe.each([
     expect(() => checkAnswer('copies', ['open'], { opening, copies: [copy] })).not.toThrow();
   });
 });
+
+it('refuses a count from which a node could not count on, because its later saves would look old', () => {
+  const { copies: take } = checkingArguments({ copies: () => 'taken' } as never);
+  const copy = { opening: [1, A], count: 1, includes: {}, wanted: 2, holders: [], shard: 0 };
+  const most = Number.MAX_SAFE_INTEGER;
+  for (const odd of [{ count: most }, { opening: [most, A] }, { includes: { [A]: most } }])
+    expect(() => take(...(['put', ['order/1', { ...copy, ...odd }]] as never[]))).toThrow('an integer');
+});

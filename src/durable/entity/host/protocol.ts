@@ -12,6 +12,7 @@ import {
   anything,
   boolean,
   fields,
+  integer,
   listOf,
   number,
   oneOf,
@@ -61,11 +62,13 @@ const failingAlarms = optional(
   listOf(fields({ key: string, name: string, attempts: number, error: string })),
 );
 
-const opening = positions(number, string);
+/** A node counts on from the highest count that it meets, which is exact only below 2 ** 53. */
+const count = integer(0, 2 ** 52);
+const opening = positions(count, string);
 const copy = fields<Record<keyof Copy, Shape>>({
   opening,
-  count: number,
-  includes: recordOf(number),
+  count,
+  includes: recordOf(count),
   bytes: optional(shape('bytes', (value) => value instanceof Uint8Array)),
   wanted: number,
   holders: strings,
@@ -137,7 +140,7 @@ const COPIES: Readonly<Record<string, Method>> = {
   put: method([string, copy], stored),
   append: method([string, copy], oneOf('stored', 'fenced', 'leaving', 'missing')),
   keep: method([listOf(positions(string, copy))], stored),
-  drop: method([string, recordOf(number)]),
+  drop: method([string, recordOf(count)]),
   due: method([shard, number], (answer) => (Array.isArray(answer) ? strings : fields({ shards }))(answer)),
   keys: method([string], strings),
 };
