@@ -42,7 +42,7 @@ it('a method is undone if the caller cannot take the deferred reply that it give
   const caller = await cluster.start('b@b.sim', { discovery: hosts([host.name]) });
   const till = caller.client(Till('1'));
   const answer = till.wait();
-  await expect(cluster.run(till.give(false))).rejects.toThrow('Money');
+  await expect(cluster.run(till.give(false))).rejects.toThrow(Money.name);
   await cluster.run(till.give(true));
   expect(await cluster.run(answer)).toBe(1);
 });
