@@ -5,8 +5,9 @@
 import { build } from 'esbuild';
 import type { TestProjectInlineConfiguration } from 'vitest/config';
 
+/** `key/warnings.spec.ts` reads the paths of the library's files, which a bundle lacks. */
 export const isAboutState = (file: string): boolean =>
-  /^spec\/durable\/entity\/(state\/|on-save\/|key\/|mistakes\.|states\.)/.test(file);
+  /^spec\/durable\/entity\/(state\/|on-save\/|key\/(?!warnings\.)|mistakes\.|states\.)/.test(file);
 
 /** Replaces a spec file with one minified bundle of it and the library. */
 async function minify(_code: string, file: string) {
