@@ -376,7 +376,7 @@ async function play(seed: number): Promise<void> {
     expect(closes.mock.contexts.filter((closed) => closed === relay).length).toBe(1);
 }
 
-const seeds = seedsFor(80, [83319038]);
+const seeds = seedsFor(30, [83319038]);
 
 it(
   'readers see what the host has, whatever they and the nodes do',

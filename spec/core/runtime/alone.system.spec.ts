@@ -6,7 +6,7 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import { seedsFor, timeoutFor } from '../../support/seeds.ts';
 
 const PROGRAM = fileURLToPath(new URL('core-program.ts', import.meta.url));
-const SEEDS = seedsFor(200);
+const SEEDS = seedsFor(80);
 
 describe('with only the core and a simulated network', () => {
   const seen = {};

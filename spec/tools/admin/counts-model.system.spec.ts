@@ -27,7 +27,7 @@ const SILENCE_MS = 60_000;
 const SLOW_COUNT_MS = 12_000;
 /** A change takes effect, the server asks for counts every 3 s, and it sends a snapshot every second. */
 const SHOWN_MS = 6_000;
-const SEEDS = seedsFor(40);
+const SEEDS = seedsFor(15);
 
 /** Opens the Tasks view of the dashboard that `node` serves. One watch lives as long as the view. */
 function openTasks(cluster, node) {

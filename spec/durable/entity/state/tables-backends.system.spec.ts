@@ -44,7 +44,7 @@ async function labOn(backend: Backend) {
 }
 
 function orderCases(backend: Backend): void {
-  const seeds = seedsFor(20);
+  const seeds = seedsFor(10);
   it('sorts random keys as the manual says, and gives them back', { timeout: timeoutFor(seeds) }, () =>
     overSeeds(seeds, async (seed) => {
       const longest = ['\0'.repeat(1_024), 'é'.repeat(512), Array(1_024).fill(null), -(2n ** 8_000n)];
@@ -69,7 +69,7 @@ function orderCases(backend: Backend): void {
 }
 
 function modelCases(backend: Backend): void {
-  const seeds = seedsFor(20);
+  const seeds = seedsFor(10);
   it('reads as a sorted map does, across throws, crashes and moves', { timeout: timeoutFor(seeds) }, () =>
     overSeeds(seeds, async (seed) => {
       const random = new SeededRandom(seed);

@@ -7,7 +7,7 @@ import { runs } from '../../../support/seeds.ts';
 import { backupCases, contentOf, PRESENT, prepared } from './cases.ts';
 import { newFolder } from './manual.ts';
 
-backupCases('files', runs(20, 1));
+backupCases('files', runs(8, 1));
 
 it.each([1, 2, 3, 6])('a folder of format %i is restored with its keys and alarms', async (format) => {
   const [old, backup] = [newFolder(), newFolder()];

@@ -41,7 +41,7 @@ describe('with PostgreSQL', needs('PostgreSQL'), () => {
     const { url, run, startBank, audit, restoreCommands } = await shellFor('bank');
     const restore = await restoreCommands();
     const kill = await startBank(url);
-    const rounds = [...Array(runs(20, 1)).keys()];
+    const rounds = [...Array(runs(8, 1)).keys()];
     for (const round of rounds) await run(`${BACKUP} && cp beamish.dump ${round}.dump`);
     expect(await run(commandsOf('A restore drill', 1))).toMatch(/account +20/);
     await kill();

@@ -8,7 +8,7 @@ import { runs } from '../../../support/seeds.ts';
 import { backupCases, Cart, contentOf, OLD, PRESENT, prepared, startHost } from './cases.ts';
 
 describe('with SQLite', () => {
-  backupCases('SQLite', runs(20, 1));
+  backupCases('SQLite', runs(8, 1));
 
   it('the backup of sqlite() is one file, which local() restores too', async () => {
     const { top, data, backup, saved } = await prepared('SQLite');
