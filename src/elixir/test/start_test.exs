@@ -7,7 +7,7 @@ defmodule Beamish.StartTest do
 
     # Asks a new Erlang VM that can load Mix, but was not started by it. A release that contains Mix is such a program.
     defp settings_without_mix(applications) do
-      {:ok, peer, _} = :peer.start_link(%{name: :peer.random_name(), connection: :standard_io})
+      {:ok, peer, _} = :peer.start_link(%{connection: :standard_io})
       :ok = :peer.call(peer, :code, :add_paths, [:code.get_path()])
       for app <- applications, do: {:ok, _} = :peer.call(peer, :application, :ensure_all_started, [app])
       config = :peer.call(peer, Beamish.Pool, :config, [[path: __DIR__]], 60_000)
