@@ -161,7 +161,7 @@ export const states: Command = {
     'list and copy sort the names of keys in compressed form, so a million keys need no larger heap.',
     'With very many keys, list, copy and remove --all start slowly. To list one page, run: beamish entities NODE ENTITY',
     'A copy to files: is the slowest, because it waits for the disk for each key.',
-    'copy skips and names each key that is damaged or differs in the target, and then exits with 1. It deletes no key of the target, except that --overwrite replaces a whole copy that has not finished, or whose source was in use.',
+    'copy skips and names each key that is damaged or differs in the target, and then exits with 1. It deletes no key of the target, with one exception: if nodes refuse an entity that the target did not have before, --overwrite deletes its keys that the source has removed.',
     'Nodes refuse an entity whose copy has not finished. To do without the missing states, remove the key beamish.copy/ENTITY.',
     'copy --as cannot see outbox messages that wait in another storage, or in another entity of a custom backend. They keep the old name and get stuck, so let them arrive first.',
     'Nodes that only call entities may run during a copy of all entities, if the command has their cookie. Otherwise restart them.',

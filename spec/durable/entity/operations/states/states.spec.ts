@@ -229,17 +229,30 @@ describe('copy', () => {
     },
   );
 
-  it('after an interruption keeps the mark of an entity whose last key the source has removed', async () => {
-    const [source, target] = [memory(), files(newFolder())];
-    for (const key of ['cart/ada', 'job/1']) await states(source).put(key, {});
-    const onProgress = ({ done }) => {
-      if (done === 2) throw new Error('enough');
-    };
-    await expect(states(source).copy(target, { onProgress })).rejects.toThrow('enough');
-    await states(source).remove('job/1');
-    await states(source).copy(target, { overwrite: true });
-    expect(await target.keys('beamish.copy')).toEqual(['job']);
-  });
+  it.each([
+    ['files()', () => files(newFolder())],
+    ["a user's storage", () => ({ ...memory() })],
+  ])(
+    'into %s finishes the entities whose last key the source has removed, and no others',
+    async (_, make) => {
+      const [source, target] = [files(newFolder()), make()];
+      for (const key of ['cart/ada', 'job/1', 'till']) await states(source).put(key, {});
+      const onProgress = ({ done }) => {
+        if (done === 3) throw new Error('enough');
+      };
+      await expect(states(source).copy(target, { onProgress })).rejects.toThrow('enough');
+      await states(target).put('other/1', {});
+      await changeCopyMark(target, 'other', () => ({ source: 'elsewhere', isFresh: true }));
+      for (const key of ['job/1', 'till']) await states(source).remove(key);
+      expect((await states(source).copy(target)).conflicts).toEqual(['job/1', 'till']);
+      await states(source).copy(target, { overwrite: true });
+      const left = await Promise.all(
+        ['cart/ada', 'job/1', 'till', 'other/1'].map((key) => states(target).show(key)),
+      );
+      expect(left.map(Boolean)).toEqual([true, false, false, true]);
+      expect(await target.keys('beamish.copy')).toEqual(['other']);
+    },
+  );
 
   it.each([false, true])(
     'of a second source waits until the first is whole (own keys: %s)',

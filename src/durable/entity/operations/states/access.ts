@@ -184,24 +184,30 @@ export class Access {
   /**
    * Marks the entities, and those of `lacking`, during the work. That may add to `lacking`, whose marks then
    * stay. All stay if the work fails.
+   * @param isOfAll - whether the work also finishes the other entities that have a mark of the same source
    * @param work - gets the marks that were there already, which are unchanged
    */
   async whileMarked(
     mark: CopyMark,
     lacking: ReadonlySet<string>,
+    isOfAll: boolean,
     work: (earlier: ReadonlyMap<string, CopyMark>) => Promise<void>,
   ): Promise<void> {
     const keeper = keeperOfMarks(this.#given);
     const earlier = new Map<string, CopyMark>();
     const all = new Set([...this.#entities, ...lacking]);
+    const visit = (entity: string): Promise<void> =>
+      changeCopyMark(limited(keeper, clock), entity, (old) => {
+        if (old?.source === mark.source) all.add(entity);
+        if (!all.has(entity)) return old;
+        if (old !== undefined) earlier.set(entity, old);
+        return old ?? mark;
+      });
     copyTargets.add(keeper);
     try {
-      await forEachKey(all, (entity) =>
-        changeCopyMark(limited(keeper, clock), entity, (old) => {
-          if (old !== undefined) earlier.set(entity, old);
-          return old ?? mark;
-        }),
-      );
+      await forEachKey([...all], visit);
+      // The source may have lost an entity's last key. A new target can be read only after its first write.
+      if (isOfAll) await forEachKey(new Set(await this.unfinished()).difference(all), visit);
       await work(earlier);
       await this.mark([...all.difference(lacking)], undefined);
     } finally {

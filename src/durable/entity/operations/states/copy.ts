@@ -225,7 +225,7 @@ async function copyWatched(
   /** Looks for the keys of an earlier copy that the source does not have. */
   const checkLeftovers = async (name: string): Promise<void> => {
     const present = new SortedKeys();
-    await present.addAll(keysOf(target, name, singletons.has(name)));
+    await present.addAll(keysOf(target, name, await target.has(name)));
     await forEachKey(present, async (key) => {
       await proceed();
       if (await source.has(as === undefined ? key : entities![0] + key.slice(as.length))) return;
@@ -248,15 +248,15 @@ async function copyWatched(
   ): string | undefined => {
     for (const [name, other] of earlier)
       if (other.source !== mark.source)
-        return `a copy of ${name} from ${other.source} into ${target.place} has not finished, so nothing was copied. Finish it first. To give it up, remove the keys that it has copied, and then the key ${COPY_MARKS}/${name}`;
+        return `a copy of ${name} from ${other.source} into ${target.place} has not finished, so nothing was copied. Finish it first, with its source in that place. To give it up, remove the keys that it has copied, and then the key ${COPY_MARKS}/${name}`;
     const occupied = source.isReadTwice ? undefined : hosted().find((one) => !unowned.includes(renamed(one)));
     if (occupied === undefined) return undefined;
     return `${watch.seen.get(occupied)} hosts ${occupied} in ${source.place}, and ${target.place} has keys of ${renamed(occupied)} already, so nothing was copied. Stop the nodes, or copy into an empty storage`;
   };
 
   let refusal: string | undefined;
-  await target.whileMarked(mark, incomplete, async (earlier) => {
-    const fresh = [...names].filter((name) => earlier.get(name)?.isFresh);
+  await target.whileMarked(mark, incomplete, entities === undefined, async (earlier) => {
+    const fresh = [...earlier.keys()].filter((name) => earlier.get(name)!.isFresh);
     const empty: string[] = [];
     for (const name of names) if (await isEmpty(keysOf(target, name, singletons.has(name)))) empty.push(name);
     refusal = whyRefused(earlier, [...empty, ...fresh]);

@@ -42,5 +42,5 @@ export async function changeCopyMark(
 export const unfinishedCopy = (entity: string, place = 'the storage'): OptionsError =>
   new OptionsError(
     'storage',
-    `a copy of ${entity} into ${place} has not finished, so states may be missing. If it was interrupted, keys have failed, or nodes used its source, stop the nodes, and run the same "beamish states copy" again, with --overwrite if the source has changed. If the source has no key of ${entity} any more, run "beamish states remove STORAGE ${entity} --all". Then, or to do without the missing states, run: beamish states remove STORAGE ${COPY_MARKS}/${entity}`,
+    `a copy of ${entity} into ${place} has not finished, so states may be missing. If it was interrupted, keys have failed, or nodes used its source, stop the nodes, and run the same "beamish states copy" again, with --overwrite if the source has changed. To do without the missing states, run: beamish states remove STORAGE ${COPY_MARKS}/${entity}`,
   );
