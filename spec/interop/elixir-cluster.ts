@@ -18,6 +18,13 @@ const LIBRARY = 'src/elixir/lib/beamish';
 const HELPERS = `
   via = &{:via, Beamish.Entity, &1}
   until = fn check -> Stream.repeatedly(fn -> Process.sleep(10) && check.() end) |> Enum.find(& &1) end
+  # Node.disconnect waits for the connection's process, but not for its socket, on which a next call could still be lost.
+  disconnect = fn node ->
+    Task.await(Task.async(fn ->
+      Node.monitor(node, true)
+      Node.disconnect(node) && (receive do {:nodedown, ^node} -> true end)
+    end), :infinity)
+  end
   key_on = fn entity, node ->
     until.(fn ->
       key = "k#{System.unique_integer([:positive])}"

@@ -163,7 +163,7 @@ describe('Beamish.Entity in Elixir', needs('Erlang', 'Elixir'), () => {
         job = {"job", "cut"}
         task = start_run.(job, fn -> Beamish.Entity.call(job, {:run, 7}) end)
         until.(fn -> awaits?.(task) end)
-        Node.disconnect(:"one@127.0.0.1")
+        disconnect.(:"one@127.0.0.1")
         Beamish.Entity.call(job, :go, timeout: 60_000)
         {Task.await(task, :infinity), Beamish.Entity.call(job, :calls)}`),
     ).toBe('{7, 1}');
@@ -175,7 +175,7 @@ describe('Beamish.Entity in Elixir', needs('Erlang', 'Elixir'), () => {
         job = {"job", "signed"}
         task = start_run.(job, fn -> Beamish.Entity.call(job, {:run, 7}, context: %{signs: true}) end)
         until.(fn -> awaits?.(task) end)
-        Node.disconnect(:"one@127.0.0.1")
+        disconnect.(:"one@127.0.0.1")
         Beamish.Entity.call(job, :go, timeout: 60_000)
         Task.await(task, :infinity)`),
     ).toBe('[7, "run", 7]');
@@ -222,7 +222,7 @@ describe('Beamish.Entity in Elixir', needs('Erlang', 'Elixir'), () => {
         {"account", "watched"}
         |> Beamish.Entity.stream(:watch)
         |> Stream.each(fn balance ->
-          if balance == 0 and Node.disconnect(:"one@127.0.0.1"),
+          if balance == 0 and disconnect.(:"one@127.0.0.1"),
             do: Beamish.Entity.call({"account", "watched"}, {:deposit, 5}, idempotency_key: "once")
         end)
         |> Enum.take(2)`),
@@ -234,7 +234,7 @@ describe('Beamish.Entity in Elixir', needs('Erlang', 'Elixir'), () => {
       await run(`
         {"room", "i"}
         |> Beamish.Entity.stream({:enter, "ada"})
-        |> Stream.each(fn _ -> Node.disconnect(:"one@127.0.0.1") end)
+        |> Stream.each(fn _ -> disconnect.(:"one@127.0.0.1") end)
         |> Enum.take(2)`),
     ).toBe('[[%{"id" => "ada"}], [%{"id" => "ada"}]]');
   });
@@ -248,7 +248,7 @@ describe('Beamish.Entity in Elixir', needs('Erlang', 'Elixir'), () => {
         reader = follow.(stream)
         until.(fn -> match?({_, [process: pid]} when is_pid(pid) and node(pid) != node(), Process.info(reader, :monitors)) end)
         :erlang.suspend_process(reader)
-        Node.disconnect(:"one@127.0.0.1")
+        disconnect.(:"one@127.0.0.1")
         for n <- 1..10, do: Beamish.Entity.call(room, {:say, n})
         :erlang.resume_process(reader)
         events.(3)`),
@@ -262,7 +262,7 @@ describe('Beamish.Entity in Elixir', needs('Erlang', 'Elixir'), () => {
         room = {"room", "f"}
         {_, monitor} = spawn_monitor(fn -> room |> Beamish.Entity.stream(:answer) |> Enum.to_list() end)
         room |> Beamish.Entity.stream(:messages) |> Enum.take(1)
-        Node.disconnect(:"one@127.0.0.1")
+        disconnect.(:"one@127.0.0.1")
         Beamish.Entity.call(room, :release)
         receive do: ({:DOWN, ^monitor, _, _, reason} -> with({why, _} <- reason, do: why))`),
     ).toBe('{:nodedown, :"one@127.0.0.1"}');
@@ -288,7 +288,7 @@ describe('Beamish.Entity in Elixir', needs('Erlang', 'Elixir'), () => {
         say.("mark")
         events.(1)
         for n <- 1..10, do: say.(n)
-        Node.disconnect(:"one@127.0.0.1")
+        disconnect.(:"one@127.0.0.1")
         say.("mark")
         events.(1)`),
     ).toBe('["mark"]');
