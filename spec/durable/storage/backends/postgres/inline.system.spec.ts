@@ -145,7 +145,11 @@ describe('inline lists in postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
     }
   });
 
-  it('no open, write, lookup or removal looks for rows that the head knows to be absent', async () => {
+  it('no open, write, lookup or removal looks for rows that the head knows to be absent', async ({
+    skip,
+  }) => {
+    const [{ server_version_num: version }] = await running.server.query('SHOW server_version_num');
+    skip(Number(version) < 150_000, 'PostgreSQL 14 cannot report its counters on demand');
     // With one connection, the counters of the server can be made exact.
     const pool = new pg.Pool({ connectionString: running.server.url, max: 1, idleTimeoutMillis: 0 });
     onTestFinished(() => pool.end());
