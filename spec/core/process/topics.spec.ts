@@ -45,8 +45,9 @@ describe('on real nodes', () => {
     const subscription = node.subscribe(news);
     const got = read(subscription);
     await until(() => node.groups.members('news').length === 1);
-    node.send(node.groups.members('news')[0]!, tuple(atom('beamish_missed'), 'many'));
-    await until(() => got.length === 1);
+    for (const parts of [['many'], [1, { toString: 1, valueOf: 2 }]])
+      node.send(node.groups.members('news')[0]!, tuple(atom('beamish_missed'), ...parts));
+    await until(() => got.length === 2);
     expect(subscription.missed).toBe(0);
   });
 

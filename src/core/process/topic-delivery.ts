@@ -28,8 +28,11 @@ export const PUBLISHED = atom('beamish_published');
  */
 export const MISSED = atom('beamish_missed');
 
-export const isNotice = (message: unknown): message is Tuple =>
-  message instanceof Tuple && message.elements[0] === MISSED && typeof message.elements[1] === 'number';
+export function isNotice(message: unknown): message is Tuple {
+  if (!(message instanceof Tuple) || message.elements[0] !== MISSED) return false;
+  const [, count, why = ''] = message.elements;
+  return typeof count === 'number' && typeof why === 'string';
+}
 
 /** For one subscription. Enough for 100,000 values of 300 bytes. */
 export const BUFFER_BYTES = 32 * 2 ** 20;
