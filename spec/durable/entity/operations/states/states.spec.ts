@@ -254,6 +254,61 @@ describe('copy', () => {
     },
   );
 
+  describe('after an interruption', () => {
+    /** Copies all the keys, but does not finish. Then the source removes some. */
+    async function interrupted(source: Storage, target: Storage, kept: string[], removed: string[]) {
+      for (const key of [...kept, ...removed]) await states(source).put(key, {});
+      const onProgress = ({ done, total }) => {
+        if (done === total) throw new Error('enough');
+      };
+      await expect(states(source).copy(target, { onProgress })).rejects.toThrow('enough');
+      for (const key of removed) await states(source).remove(key);
+    }
+
+    it('keeps the mark of an emptied entity that a node hosts in the source', async () => {
+      const [source, target] = [files(newFolder()), memory()];
+      await interrupted(source, target, ['job/1'], ['cart/ada']);
+      await withNode(source, [Cart], () => states(source).copy(target, { overwrite: true }));
+      expect(await target.keys('beamish.copy')).toEqual(['cart']);
+    });
+
+    it('keeps the mark of an entity whose only file has lost its key', async () => {
+      const [folder, target] = [newFolder(), memory()];
+      await interrupted(files(folder), target, ['job/1', `cart/${LONG_KEY}`], []);
+      const carts = readdirSync(join(folder, 'keys/cart'), { recursive: true, withFileTypes: true });
+      const file = carts.find((entry) => entry.isFile())!;
+      writeFileSync(join(file.parentPath, file.name), 'junk');
+      expect((await states(files(folder)).copy(target)).failed).toHaveLength(1);
+      expect((await target.keys('beamish.copy')).sort()).toEqual(['cart', 'job']);
+    });
+
+    it("opens no singleton in a user's storage for an entity that has keys", async () => {
+      const [source, inner] = [files(newFolder()), memory()];
+      const open: Storage['open'] = (key) =>
+        key === 'cart' ? Promise.reject(new Error('no such key')) : inner.open(key);
+      await interrupted(source, { ...inner, open }, ['cart/ada'], ['cart/ben']);
+      await states(source).copy({ ...inner, open }, { overwrite: true });
+      expect([await inner.keys('cart'), await inner.keys('beamish.copy')]).toEqual([['ada'], []]);
+    });
+
+    it('deletes both a removed singleton and a removed key of its name', async () => {
+      const [source, target] = [files(newFolder()), files(newFolder())];
+      await interrupted(source, target, ['till/2'], ['till', 'till/1']);
+      await states(source).copy(target, { overwrite: true });
+      expect(await states(target).list()).toEqual(['till/2']);
+    });
+
+    it('refuses a source in use if the target has keys of its own, and keeps the mark', async () => {
+      const [source, target] = [files(newFolder()), memory()];
+      await states(target).put('cart/own', {});
+      await interrupted(source, target, ['cart/ada'], []);
+      await withNode(source, [Cart], () =>
+        expect(states(source).copy(target, { overwrite: true })).rejects.toThrow('has keys of cart already'),
+      );
+      expect(await target.keys('beamish.copy')).toEqual(['cart']);
+    });
+  });
+
   it.each([false, true])(
     'of a second source waits until the first is whole (own keys: %s)',
     async (hasOwn) => {

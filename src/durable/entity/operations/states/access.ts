@@ -181,41 +181,30 @@ export class Access {
       await (await openFieldRecord(this.#given, entity, clock)).replace(text);
   }
 
-  /**
-   * Marks the entities, and those of `lacking`, during the work. That may add to `lacking`, whose marks then
-   * stay. All stay if the work fails.
-   * @param isOfAll - whether the work also finishes the other entities that have a mark of the same source
-   * @param work - gets the marks that were there already, which are unchanged
-   */
-  async whileMarked(
-    mark: CopyMark,
-    lacking: ReadonlySet<string>,
-    isOfAll: boolean,
-    work: (earlier: ReadonlyMap<string, CopyMark>) => Promise<void>,
-  ): Promise<void> {
+  /** Tells the hosts of this program that the marks belong to a running copy. */
+  async asCopyTarget(work: () => Promise<void>): Promise<void> {
     const keeper = keeperOfMarks(this.#given);
-    const earlier = new Map<string, CopyMark>();
-    const all = new Set([...this.#entities, ...lacking]);
-    const visit = (entity: string): Promise<void> =>
-      changeCopyMark(limited(keeper, clock), entity, (old) => {
-        if (old?.source === mark.source) all.add(entity);
-        if (!all.has(entity)) return old;
-        if (old !== undefined) earlier.set(entity, old);
-        return old ?? mark;
-      });
     copyTargets.add(keeper);
-    try {
-      await forEachKey([...all], visit);
-      // The source may have lost an entity's last key. A new target can be read only after its first write.
-      if (isOfAll) await forEachKey(new Set(await this.unfinished()).difference(all), visit);
-      await work(earlier);
-      await this.mark([...all.difference(lacking)], undefined);
-    } finally {
-      copyTargets.delete(keeper);
-    }
+    await work().finally(() => copyTargets.delete(keeper));
   }
 
-  mark(entities: readonly string[], mark: CopyMark | undefined): Promise<void> {
+  /**
+   * Returns the marks that the entities have already, and leaves them as they are.
+   * @param mark - for the entities that have none. Without it, the marks are only read
+   */
+  async markIfUnmarked(entities: Iterable<string>, mark?: CopyMark): Promise<Map<string, CopyMark>> {
+    const keeper = limited(keeperOfMarks(this.#given), clock);
+    const marks = new Map<string, CopyMark>();
+    await forEachKey(entities, (entity) =>
+      changeCopyMark(keeper, entity, (old) => {
+        if (old !== undefined) marks.set(entity, old);
+        return old ?? mark;
+      }),
+    );
+    return marks;
+  }
+
+  mark(entities: Iterable<string>, mark: CopyMark | undefined): Promise<void> {
     const keeper = limited(keeperOfMarks(this.#given), clock);
     return forEachKey(entities, (entity) => changeCopyMark(keeper, entity, () => mark));
   }

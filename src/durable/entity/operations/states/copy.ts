@@ -98,6 +98,7 @@ async function copyWatched(
   const stamps = as === undefined ? await source.stamps(entities) : [];
   const keys = new SortedKeys();
   const names = new Set<string>();
+  /** The names that may be those of singletons. */
   const singletons = new Set<string>();
   let total = 0;
   const add = (key: string): void => {
@@ -225,7 +226,7 @@ async function copyWatched(
   /** Looks for the keys of an earlier copy that the source does not have. */
   const checkLeftovers = async (name: string): Promise<void> => {
     const present = new SortedKeys();
-    await present.addAll(keysOf(target, name, await target.has(name)));
+    await present.addAll(keysOf(target, name, singletons.has(name)));
     await forEachKey(present, async (key) => {
       await proceed();
       if (await source.has(as === undefined ? key : entities![0] + key.slice(as.length))) return;
@@ -254,17 +255,30 @@ async function copyWatched(
     return `${watch.seen.get(occupied)} hosts ${occupied} in ${source.place}, and ${target.place} has keys of ${renamed(occupied)} already, so nothing was copied. Stop the nodes, or copy into an empty storage`;
   };
 
-  let refusal: string | undefined;
-  await target.whileMarked(mark, incomplete, entities === undefined, async (earlier) => {
+  /** Adds the entities that the source has emptied since an unfinished copy, and returns their marks. */
+  const addEmptied = async (marked: ReadonlySet<string>): Promise<Map<string, CopyMark>> => {
+    const others = await target.markIfUnmarked(new Set(await target.unfinished()).difference(marked));
+    const emptied = new Map(others.entries().filter(([, other]) => other.source === mark.source));
+    for (const name of emptied.keys()) {
+      names.add(name);
+      singletons.add(name);
+      if (hasNameless) incomplete.add(name);
+    }
+    return emptied;
+  };
+
+  await target.asCopyTarget(async () => {
+    const marked = names.union(incomplete);
+    const earlier = await target.markIfUnmarked(marked, mark);
+    // A new target can be read only after its first write.
+    if (entities === undefined) for (const [name, old] of await addEmptied(marked)) earlier.set(name, old);
     const fresh = [...earlier.keys()].filter((name) => earlier.get(name)!.isFresh);
     const empty: string[] = [];
     for (const name of names) if (await isEmpty(keysOf(target, name, singletons.has(name)))) empty.push(name);
-    refusal = whyRefused(earlier, [...empty, ...fresh]);
+    const refusal = whyRefused(earlier, [...empty, ...fresh]);
     if (refusal !== undefined) {
-      // Nothing is copied, so the marks stay as they were.
-      incomplete.clear();
-      for (const name of earlier.keys()) incomplete.add(name);
-      return;
+      await target.mark(marked.difference(earlier), undefined);
+      throw new Error(refusal);
     }
     await target.mark(empty, { ...mark, isFresh: true });
     await forEachKey(keys, copyAndCount);
@@ -280,8 +294,8 @@ async function copyWatched(
     // Senders need no node, so they may have gone on during the copy.
     await source.checkNoSends(entities);
     if (incomplete.size + conflicts.length === 0) await target.addStamps(stamps);
+    await target.mark(names.difference(incomplete), undefined);
   });
-  if (refusal !== undefined) throw new Error(refusal);
   if (used.length > 0) {
     const [why, cure] = source.isReadTwice
       ? [`${used[0]} has changed in ${source.place} during the copy`, 'Stop the changes']
@@ -303,10 +317,14 @@ function count(counts: Map<string, number>, key: string): void {
   counts.set(entityOf(key), (counts.get(entityOf(key)) ?? 0) + 1);
 }
 
-/** Yields the pages of an entity's keys. A user's storage does not list a singleton. */
-async function* keysOf(access: Access, entity: string, isSingleton: boolean): AsyncGenerator<string[]> {
-  if (!isSingleton) yield* access.keyPages({ entity, withAbsent: true, unknown: () => {} });
-  else if (await access.has(entity)) yield [entity];
+/** Yields the pages of an entity's keys. A user's storage lists a singleton only if it has an alarm. */
+async function* keysOf(access: Access, entity: string, mayBeSingleton: boolean): AsyncGenerator<string[]> {
+  let listsSingleton = !access.readsByOpening;
+  for await (const page of access.keyPages({ entity, withAbsent: true, unknown: () => {} })) {
+    listsSingleton ||= page.includes(entity);
+    yield page;
+  }
+  if (mayBeSingleton && !listsSingleton && (await access.has(entity))) yield [entity];
 }
 
 async function isEmpty(pages: AsyncIterable<string[]>): Promise<boolean> {
