@@ -190,7 +190,7 @@ export class Access {
 
   /**
    * Returns the marks that the entities have already, and leaves them as they are.
-   * @param mark - for the entities that have none. Without it, the marks are only read
+   * @param mark - for the entities that have none. Without it, they get none
    */
   async markIfUnmarked(entities: Iterable<string>, mark?: CopyMark): Promise<Map<string, CopyMark>> {
     const keeper = limited(keeperOfMarks(this.#given), clock);

@@ -270,14 +270,14 @@ async function copyWatched(
   await target.asCopyTarget(async () => {
     const marked = names.union(incomplete);
     const earlier = await target.markIfUnmarked(marked, mark);
-    // A new target can be read only after its first write.
+    // This follows the marking, because a new target cannot be listed before its first write.
     if (entities === undefined) for (const [name, old] of await addEmptied(marked)) earlier.set(name, old);
     const fresh = [...earlier.keys()].filter((name) => earlier.get(name)!.isFresh);
     const empty: string[] = [];
     for (const name of names) if (await isEmpty(keysOf(target, name, singletons.has(name)))) empty.push(name);
     const refusal = whyRefused(earlier, [...empty, ...fresh]);
     if (refusal !== undefined) {
-      await target.mark(marked.difference(earlier), undefined);
+      await target.mark(marked.difference(new Set(earlier.keys())), undefined);
       throw new Error(refusal);
     }
     await target.mark(empty, { ...mark, isFresh: true });
