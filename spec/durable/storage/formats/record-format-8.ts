@@ -1,6 +1,6 @@
 /**
- * Writes the golden files of format 8 and schema 9 with today's source. It needs PostgreSQL. Never run it after
- * the release of 0.4.0.
+ * Has written the golden files of format 8 and schema 9. It needs PostgreSQL. Run it only with the source of
+ * 0.4.0.
  *
  *     node spec/durable/storage/formats/record-format-8.ts
  */
