@@ -134,7 +134,9 @@ describe('the commands for installing lead to a reply from another process', {
   it('in an empty folder, with the package as a file', async () => {
     await run('npm pack', clone);
     const [file = ''] = /[\w.-]+\.tgz/.exec(newFromFile)!;
-    const empty = mkdir('with-file');
+    // Without `--prefix`, npx would look for the file beside this `package.json`.
+    writeFileSync(join(mkdir('outer'), 'package.json'), '{}');
+    const empty = mkdir('outer/with-file');
     cpSync(join(clone, file), join(empty, file));
     expect(await repliesTo(newFromFile, empty, EVENT)).toEqual([CHARGED]);
 
@@ -155,7 +157,7 @@ describe('the commands for installing lead to a reply from another process', {
   });
 
   it('in two projects at the same time, which do not form one cluster', async () => {
-    const projects = ['with-url/my-app', 'with-file/my-app'];
+    const projects = ['with-url/my-app', 'outer/with-file/my-app'];
     for (const project of projects) rmSync(join(folder, project, 'data'), { recursive: true });
     const replies = await Promise.all(
       projects.map((project) => repliesTo('npm start', join(folder, project), EVENT, 2)),

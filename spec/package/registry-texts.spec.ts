@@ -44,7 +44,7 @@ describe.skipIf(isReleased)('no text makes people ask a registry for the package
   it.each([
     'npm install --allow-git=root git+URL',
     'npm install ./beamish-0.1.0.tgz',
-    'npx ./beamish-0.1.0.tgz new my-app',
+    'npx --prefix . ./beamish-0.1.0.tgz new my-app',
     'npx beamish top',
     'npx tsx node_modules/beamish/examples/order/main.ts',
   ])('allows %s', (text) => expect(text).not.toMatch(ASKS));
