@@ -143,8 +143,9 @@ export async function follow(
       expect(report).toContain(printed);
     } else if (cli !== undefined) {
       const answer = () => run(process.execPath, beamish, ...cli.split(' '));
-      // A reader types more slowly than nodes connect.
-      await (cli.startsWith('nodes ') ? expect.poll(answer) : expect(await answer())).toBe(printed);
+      // A reader types more slowly than nodes connect, or a standby takes over from a killed node.
+      const mayBeEarly = cli.startsWith('nodes ') || node !== undefined;
+      await (mayBeEarly ? expect.poll(answer) : expect(await answer())).toBe(printed);
     } else if (kind === 'ts' || kind === 'js') {
       const file = saved ?? `program${done.length}.ts`;
       await writeFile(join(folder, file), code!);
