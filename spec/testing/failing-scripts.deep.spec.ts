@@ -33,6 +33,8 @@ const inNodeTest = (code: string) =>
 const inVitest = (code: string) =>
   new Project({
     'a.test.mjs': `${ESM.replace('node:test', 'vitest')}\ntest('a', async () => {${code}}, 0);`,
+    // The bundle lies outside of `node_modules`, so Vitest would transform it, unlike an installed package.
+    'vitest.config.mjs': 'export default { test: { server: { deps: { external: [/beamish-spec-/] } } } };',
   }).run('node_modules/vitest/vitest.mjs', 'run');
 
 const ERRORS = {
