@@ -32,7 +32,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: 'if (pid.node !== this.node || pid.creation !== this.creation) return undefined;',
     replace: 'if (pid.node !== this.node) return undefined;',
     caughtBy: 'actorGuaranteesHold',
-    likelySeed: 5,
+    likelySeed: 7,
   },
   {
     bug: 'no backoff between two attempts to connect',
@@ -99,6 +99,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "if (bit === 0 || creation !== sender.creation || (sender.accepted & bit) !== 0) return 'replayed';",
     replace: '',
     caughtBy: 'replayedGossipChangesNothing',
+    likelySeed: 2,
   },
   {
     bug: 'one message in fifty is lost',
@@ -106,6 +107,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: 'else this.#processes.messages.deliver(to, message, from);',
     replace: 'else if (this.received % 50 !== 0) this.#processes.messages.deliver(to, message, from);',
     caughtBy: 'actorGuaranteesHold',
+    likelySeed: 4,
   },
   {
     bug: 'one message in fifty is delivered twice',
@@ -144,6 +146,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: 'this.#setDeadline(this.#system.signals.monitorFrom(from, target, ref), time);',
     replace: '',
     caughtBy: 'actorGuaranteesHold',
+    likelySeed: 4,
   },
   {
     bug: 'monitors that processes of a lost node have started are not removed',
@@ -194,6 +197,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "if (this.isGreater) return 'nok';",
     replace: '',
     caughtBy: 'simultaneousDialsConnect',
+    likelySeed: 2,
   },
   {
     bug: 'when two nodes connect to each other at once, both refuse the attempt of the other',
@@ -201,6 +205,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: "if (this.isGreater) return 'nok';",
     replace: "return 'nok';",
     caughtBy: 'simultaneousDialsConnect',
+    likelySeed: 2,
   },
   {
     bug: 'a temporary child is restarted when the other children are restarted',
@@ -229,6 +234,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: 'for (const { name } of [...this.#table.of(pid)]) this.delete(name, isLost);',
     replace: '',
     caughtBy: 'namesAndGroupsAgree',
+    likelySeed: 3,
   },
   {
     bug: 'processes of a lost node stay in their groups',
@@ -252,7 +258,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: '',
     caughtBy: 'locksAreFreed',
     seeds: 30,
-    likelySeed: 25,
+    likelySeed: 3,
   },
   {
     bug: 'the process that holds a user’s lock on another node does not end if that node does not answer',
@@ -276,6 +282,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: 'if (owner === name && shard % 4 !== 3) this.release(shard);',
     caughtBy: 'lostKeysReturn',
     seeds: 12,
+    likelySeed: 2,
   },
   {
     bug: 'an entity answers before its state is saved',
@@ -285,6 +292,7 @@ export const MUTANTS: readonly Mutant[] = [
       "      void this.#write(envelope).catch(() => this.life.leave('fenced'));\n      if (this.#forNextProcess",
     caughtBy: 'crashedEntitiesKeepTheirSaves',
     seeds: 12,
+    likelySeed: 4,
   },
   {
     bug: 'the lease of a host begins with the answer, not with the request',
@@ -293,7 +301,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: 'if (reply !== undefined) this.apply(reply, report, around.nowMs, around.nowMs);',
     caughtBy: 'frozenEntitiesWait',
     seeds: 60,
-    likelySeed: 6,
+    likelySeed: 7,
   },
   {
     bug: 'a process of an entity handles calls after the lease of its host has ended',
@@ -310,6 +318,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: 'nowMs - arrivedMs > 9 * LOST_MS',
     caughtBy: 'lostKeysReturn',
     seeds: 30,
+    likelySeed: 2,
   },
   {
     bug: 'the state of the other part is dropped after a split',
@@ -326,6 +335,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: 'if (awaitsStart) return;',
     caughtBy: 'plannedMovesFailNoCall',
     seeds: 30,
+    likelySeed: 2,
   },
   {
     bug: 'a connection through which nothing arrives any more is not replaced',
@@ -340,6 +350,7 @@ export const MUTANTS: readonly Mutant[] = [
     find: 'strategy.announce(() => !(othersHaveAnswered() && isReached()));',
     replace: '',
     caughtBy: 'restartsKeepStates',
+    likelySeed: 2,
   },
   {
     bug: 'an answer leaves before its commit point is durable',
@@ -447,6 +458,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: 'this.#known?.get(id)',
     caughtBy: 'onlyDurableStatesShow',
     seeds: 40,
+    likelySeed: 2,
   },
   {
     bug: 'a repeated call does not find the receipts that were loaded with the state',
@@ -463,6 +475,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: '',
     caughtBy: 'tablesAreSortedMaps',
     seeds: 40,
+    likelySeed: 3,
   },
   {
     bug: 'a write of rows waits only for reads of tables that it drops',
@@ -471,6 +484,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: 'return false;',
     caughtBy: 'tablesAreSortedMaps',
     seeds: 40,
+    likelySeed: 3,
   },
   {
     bug: 'a write of rows does not wait for reads of a table that it drops',
@@ -504,6 +518,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: 'this.#live',
     caughtBy: 'tablesAreSortedMaps',
     seeds: 40,
+    likelySeed: 3,
   },
   {
     bug: 'a read of rows does not check its token',
@@ -520,6 +535,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: 'entriesIn(changes, { ...left, reverse })',
     caughtBy: 'tablesAreSortedMaps',
     seeds: 40,
+    likelySeed: 5,
   },
   {
     bug: 'a journal keeps deleted rows',
@@ -528,6 +544,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: 'continue;',
     caughtBy: 'tablesAreSortedMaps',
     seeds: 40,
+    likelySeed: 2,
   },
   {
     bug: 'a paged feed deletes its oldest kept event',
@@ -544,6 +561,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: 'const all = [...entriesIn(this.#live)];',
     caughtBy: 'onlyDurableStatesShow',
     seeds: 40,
+    likelySeed: 2,
   },
   {
     bug: 'the shards of a silent host are free after 5 s of its lease of 10 s',
@@ -585,7 +603,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: 'const { renewal } = this.sent; const atMs = nowMs + 600_000, wallMs = Infinity;',
     caughtBy: 'arbitratedReadsAreFresh',
     seeds: 150,
-    likelySeed: 32,
+    likelySeed: 30,
   },
   {
     bug: 'a host whose row was deleted keeps its processes and shards',

@@ -172,7 +172,7 @@ export const RUN_MUTANTS: readonly Mutant[] = [
     TASK,
     "this.cancel('was replaced by a newer one');",
     "this.#clearQueue('was replaced');",
-    2,
+    4,
   ),
   mutant(
     "with 'replace', older runs wait too",
@@ -258,7 +258,7 @@ export const RUN_MUTANTS: readonly Mutant[] = [
     'durable/entity/stateful/committed-state.ts',
     'if (isAsked || key.working.length > 0) return true;',
     'if (isAsked) return true;',
-    1,
+    2,
   ),
   mutant(
     'a stuck send holds back the sends to all receivers',
@@ -356,7 +356,7 @@ export const RUN_MUTANTS: readonly Mutant[] = [
     CHILD_MESSAGES,
     'answer ?? refusal',
     'refusal',
-    5,
+    2,
   ),
   mutant(
     'a repeated cancellation is a ReplyError in the parent',
@@ -391,7 +391,7 @@ export const RUN_MUTANTS: readonly Mutant[] = [
     TASK,
     'if (run.head.caller !== undefined) parts.callers',
     "if (run.head.caller !== undefined && !why.endsWith('removed')) parts.callers",
-    1,
+    2,
   ),
   mutant(
     'a removal does not end the queued runs',

@@ -24,7 +24,7 @@ export const SCOPE_MUTANTS: readonly Mutant[] = [
     'scopes/scope-machine',
     'if (scope.cancel !== undefined &&',
     'if (scope.cancel?.isThrown === false &&',
-    20,
+    43,
   ),
   mutant(
     'scopes forget the cancellation of their run',
@@ -73,14 +73,14 @@ export const SCOPE_MUTANTS: readonly Mutant[] = [
     'scopes/cancelled-steps',
     'if (mayHaveChild(step)) {',
     "if (mayHaveChild(step) && cancellerOf(run, step) === 'run') {",
-    2,
+    4,
   ),
   mutant(
     'a timeout misses the steps of inner scopes',
     'run/run',
     "end === undefined || kind === 'scope'",
     "end === undefined && kind !== 'scope'",
-    250,
+    316,
   ),
   mutant(
     'a new step runs in a cancelled scope',
@@ -101,7 +101,7 @@ export const SCOPE_MUTANTS: readonly Mutant[] = [
     'recovery/stuck',
     'exhausted && deadlineOf(run, exhausted)',
     'undefined',
-    250,
+    365,
   ),
   mutant(
     'the end of a running step does not release the parked ones',
@@ -124,5 +124,5 @@ export const SCOPE_MUTANTS: readonly Mutant[] = [
     'if (false) cancelChild(',
     6,
   ),
-  mutant('a run ends before its open scopes', 'body/body', '!this.scopes?.open.size && ', '', 19),
+  mutant('a run ends before its open scopes', 'body/body', '!this.scopes?.open.size && ', '', 22),
 ];
