@@ -10,6 +10,9 @@ import Summary from './spec/support/summary.ts';
 
 const NEW_SEED = String(randomInt(1_000, 900_000_000));
 
+/** `.ci/run --all` sets this, to leave the files with random inputs to `deep`, which gives them more work. */
+const DEEP_FOLLOWS = process.env.BEAMISH_DEEP_FOLLOWS === '1';
+
 const CORES = availableParallelism();
 /** Where tests mostly wait, more workers than cores keep all cores busy. But each worker loads and optimizes the source again. */
 const WORKERS: Readonly<Record<Suite, number>> = {
@@ -42,9 +45,11 @@ function seedOf(suite: Suite): string {
 
 /** @param isAlone - makes the project `alone`, for the files of `system` that need a process of their own */
 function project(name: Suite, groupOrder: number, isAlone = false): TestProjectInlineConfiguration {
-  const belongs = (file: string) =>
-    file.includes('.alone.') === isAlone &&
-    (suiteOf(file) === name || (name === 'deep' && isRandomized(file)));
+  const belongs = (file: string): boolean => {
+    if (file.includes('.alone.') !== isAlone) return false;
+    if (name === 'deep') return suiteOf(file) === name || isRandomized(file);
+    return suiteOf(file) === name && !(DEEP_FOLLOWS && !isAlone && isRandomized(file));
+  };
   return {
     extends: true,
     test: {

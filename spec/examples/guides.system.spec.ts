@@ -13,7 +13,7 @@ import { ROOT } from '../support/suites.ts';
 /** Other specs check the programs of these pages. */
 const CHECKED_ELSEWHERE = ['docs/app/nextjs.md', 'docs/app/react.md', 'docs/app/frameworks.md'];
 
-/** These programs run many simulations. `system` compiles them, and `deep` runs them. */
+/** These programs run many simulations. `system` compiles them, and only `deep` runs them. */
 const SLOW = [
   'docs/testing/actors.md 5',
   'docs/testing/membership.md 2',
@@ -33,7 +33,7 @@ const SLOW = [
  */
 const runsHere = ({ name, file }: Block): boolean =>
   !/tutorial\/check\.ts$|\/(cluster-tutorial|services)\//.test(file) &&
-  (process.env.BEAMISH_GUIDE !== undefined || SLOW.includes(name) === isDeep);
+  (process.env.BEAMISH_GUIDE !== undefined || isDeep || !SLOW.includes(name));
 
 /** The first program of the README has its output in a comment, to fit on the first screen. */
 const withOutputOfComment = (block: Block): Block => ({
