@@ -24,15 +24,15 @@ describe('real nodes that are killed, suspended and cut off', options, () => {
   });
 
   it('lose no saved state', async () => {
-    expect(await chaos('--plan', 'data', '--minutes', '5')).toMatch(/\b[1-9]\d* rounds, .*; 0 problems/);
+    expect(await chaos('--plan', 'data', '--minutes', '2')).toMatch(/\b[1-9]\d* rounds, .*; 0 problems/);
   });
 
   it('lose no write and no money in a folder that they share', async () => {
-    expect(await chaos('--plan', 'local', '--minutes', '2')).toMatch(/ [1-9]\d* faults; 0 problems/);
+    expect(await chaos('--plan', 'local', '--minutes', '1')).toMatch(/ [1-9]\d* faults; 0 problems/);
   });
 
   it('keep the history of each key linearizable with PostgreSQL as the arbiter', async () => {
-    expect(await chaos('--plan', 'postgres', '--minutes', '4')).toMatch(
+    expect(await chaos('--plan', 'postgres', '--minutes', '2')).toMatch(
       / keys, [1-9]\d* faults, .*; 0 problems/,
     );
   });

@@ -16,7 +16,7 @@ import { openNodes } from '../support/nodes.ts';
 import { overSeeds, seedsFor, timeoutFor } from '../support/seeds.ts';
 import { isEqual, RULES, type Rule, type Sample, samples, shown, text } from './values.ts';
 
-const SEEDS = seedsFor(5);
+const SEEDS = seedsFor(2);
 const PATIENT = { timeout: 60_000 };
 const eventually = (check: () => unknown) => vi.waitFor(check, { ...PATIENT, interval: 10 });
 

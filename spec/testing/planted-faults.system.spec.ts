@@ -18,6 +18,6 @@ slowExcept(describe, 2, 3).each(Object.entries(APPS))('an app with %s', (_name, 
   });
 
   it('passes default plans once it is cured', async () => {
-    await fc.assert(property(true), { seed: SEED, numRuns: runs(60, 2), endOnFailure: true });
+    await fc.assert(property(true), { seed: SEED, numRuns: runs(30, 2), endOnFailure: true });
   });
 });

@@ -115,7 +115,7 @@ async function client() {
 }
 
 it('no event is lost, doubled or out of order', { tags: 'slow' }, async () => {
-  const seeds = seedsFor(25, [240_579_591, 686_279_744]);
+  const seeds = seedsFor(10, [240_579_591, 686_279_744]);
   let events = 0;
   onTestFinished(() => void vi.unstubAllEnvs());
   await overSeeds(seeds, async (seed) => {

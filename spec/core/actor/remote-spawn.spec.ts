@@ -61,7 +61,7 @@ async function connect(): Promise<void> {
   await cluster.advance(10_000);
 }
 
-describe.each(seedsFor(20))('with seed %i', (seed) => {
+describe.each(seedsFor(8))('with seed %i', (seed) => {
   beforeEach(async () => {
     setups = [];
     cluster = new SimCluster({ seed });

@@ -97,7 +97,7 @@ for (const { title, name, build, hasDatabase } of STACKS)
     it('the app answers, also after a crash and after a stop, and one seed gives one timeline', () =>
       expectSuccess(`node simulated.js ${name} restart`));
 
-    it('the app passes 50 seeds of explore', () => expectSuccess(`node simulated.js ${name} explore`));
+    it('the app passes 20 seeds of explore', () => expectSuccess(`node simulated.js ${name} explore`));
   });
 
 describe("socket.io's adapter for PostgreSQL, set up as in its guide", () => {

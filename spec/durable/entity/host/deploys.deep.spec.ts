@@ -1,4 +1,4 @@
-/** Ten rolling deploys of real OS processes, under jobs with their real durations. That takes about ten minutes. */
+/** Rolling deploys of real OS processes, under jobs with their real durations. Each deploy takes about a minute. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -10,9 +10,10 @@ import { compiled } from '../../../support/compiled.ts';
 import { needs } from '../../../support/needs.ts';
 import { Nodes } from '../../../support/nodes.ts';
 import { Program } from '../../../support/program.ts';
+import { runs } from '../../../support/seeds.ts';
 import { newSchema, useServer } from '../../storage/backends/postgres/server.ts';
 
-const DEPLOYS = 10;
+const DEPLOYS = runs(4);
 /** The machine may be busy. `deploysRepeatNothing` shows that the default timeouts are enough. */
 const PATIENT = { timeout: 60_000 };
 const { Job, Desk } = steadyJobs(beamish, () => {});

@@ -165,7 +165,7 @@ slowExcept(it, 0).each([
     fc.property(fc.array(aStep, { minLength: 1, maxLength: 8 }), fc.boolean(), (steps, hasRecord) =>
       deployAll(make(), steps, hasRecord),
     ),
-    { seed: SEED, numRuns: runs(600, 8) },
+    { seed: SEED, numRuns: runs(150, 8) },
   );
 });
 

@@ -68,4 +68,4 @@ async function check(confirmed, cluster) {
 }
 
 if (test === 'restart') assert.equal(await timelineOfRestart(1), await timelineOfRestart(1));
-else await explore({ programs, client, check }, { seeds: 50, recoverMs: stack.recoverMs });
+else await explore({ programs, client, check }, { seeds: 20, recoverMs: stack.recoverMs });

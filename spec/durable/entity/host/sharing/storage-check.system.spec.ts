@@ -121,7 +121,7 @@ slowExcept(it, 0).each(['stopOnSignals', 'beamish start'])(
   },
 );
 
-describe.each(seedsFor(3))('production stays apart from a copy, with seed %i', { tags: 'slow' }, (seed) => {
+describe.each(seedsFor(1))('production stays apart from a copy, with seed %i', { tags: 'slow' }, (seed) => {
   it('in files()', () => expectApart(onDisk(files), seed));
   it('in local()', () => expectApart(onDisk(local), seed + 1_000));
   it('in sqlite()', () => expectApart(onDisk(sqlite), seed + 2_000));

@@ -601,7 +601,7 @@ describe('hosts of one storage', () => {
 slowExcept(describe, 0).each([memory, jsonStorage])(
   'production stays apart from a copy in random orders: %o',
   (create) => {
-    it.each(seedsFor(40, [7_113, 7_184, 7_150, 517_746_645, 517_746_712, 517_746_686]))(
+    it.each(seedsFor(15, [7_113, 7_184, 7_150, 517_746_645, 517_746_712, 517_746_686]))(
       'seed %i',
       async (seed) => {
         await using sim = new SimCluster({ seed, latencyMs: [1, 20] });

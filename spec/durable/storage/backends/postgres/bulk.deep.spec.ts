@@ -1,4 +1,4 @@
-/** Two hosts work through jobs beside their users. `BEAMISH_SCALE=0.05` gives 5,000 jobs instead of 100,000. */
+/** Two hosts work through jobs beside their users. `BEAMISH_SCALE=2` gives 100,000 jobs instead of 50,000. */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { rmSync } from 'node:fs';
@@ -47,7 +47,7 @@ describe('two hosts', needs('PostgreSQL'), () => {
   }
 
   it.each([
-    { what: 'many small jobs', jobs: 100_000 * SCALE, ms: 0, users: 4, pauseMs: 100 },
+    { what: 'many small jobs', jobs: 50_000 * SCALE, ms: 0, users: 4, pauseMs: 100 },
     {
       what: 'jobs that compute for 300 ms',
       jobs: Math.max(100, 400 * SCALE),

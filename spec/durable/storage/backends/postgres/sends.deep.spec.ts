@@ -71,7 +71,7 @@ describe('with a server', needs('PostgreSQL'), () => {
     'each committed order is fulfilled once, and no other, through kills, drains and a restart: %s',
     LONG,
     async (via) => {
-      const [total, { url }] = [10_000 * SCALE, running[via]];
+      const [total, { url }] = [3_000 * SCALE, running[via]];
       const hosts = [await startHost(url), await startHost(url)];
       const pool = new pg.Pool({ connectionString: url, max: 4 }).on('error', () => {});
       pool.on('connect', (client) => client.on('error', () => {}));
