@@ -196,7 +196,7 @@ describe('a child from startChild that keeps crashing', () => {
   });
 });
 
-describe.each(seedsFor(3))('with seed %i, a child with a global name', (seed) => {
+describe.each(seedsFor(3, [819_028_294]))('with seed %i, a child with a global name', (seed) => {
   let nodes: Node[];
   const name = global('room');
   const room = (restart: ChildOptions['restart']) => child(Room, [], { name, restart });
@@ -261,6 +261,20 @@ describe.each(seedsFor(3))('with seed %i, a child with a global name', (seed) =>
       expect(sites()).toBe('a');
     }
   });
+
+  it.each([10, 20_000])(
+    'that is transient stays closed on a node that is cut off for %i ms, if a third one misses its end',
+    async (cutMs) => {
+      await listOnAll(room('transient'));
+      await cluster.advance(1_000);
+      cluster.partition(nodes[0].name, nodes[1].name);
+      await cluster.advance(cutMs);
+      nodes[0].cast(name, 'close', 'normal');
+      cluster.reset(nodes[0].name, nodes[2].name);
+      await cluster.advance(30_000);
+      expect(sites()).toBe('a');
+    },
+  );
 
   it('that is transient passes to a standby after a crash of its node, also if it had closed before', async () => {
     const tops = await listOnAll(room('transient'));

@@ -3,6 +3,7 @@
  * process `beamish`: to inherit the name in a drain, or to end because the holder has done its work.
  */
 import { ExitError } from '../errors.ts';
+import { delay } from '../platform/wait.ts';
 import {
   At,
   type GlobalName,
@@ -26,8 +27,8 @@ const watchers = new WeakMap<ProcessSystem, TermMap<Set<ChildName>>>();
 /** The latest processes that have done their work, for standbys that were cut off at that moment. */
 const finished = new WeakMap<ProcessSystem, Set<string>>();
 const MAX_FINISHED = 10_000;
-/** How often a standby sends its question, if the connection breaks each time. */
-const MAX_ASKS = 3;
+/** The pause before a standby repeats a question whose connection has broken. */
+const ASK_PAUSE_MS = 100;
 
 const keyOf = ({ node, creation, serial, id }: Pid): string => `${node} ${creation}.${serial}.${id}`;
 
@@ -96,19 +97,39 @@ export function endStandbysHere(system: ProcessSystem, name: GlobalName, holders
     if (child.holder === undefined || holders.includes(child.holder)) child.finished();
 }
 
-export const knowsFinished = (system: ProcessSystem, holder: Pid): boolean =>
-  finished.get(system)?.has(keyOf(holder)) === true;
-
-/** Asks all nodes, because any of them may have told this node that the holder's name is free. */
-export async function askIfFinished(system: ProcessSystem, holder: Pid): Promise<boolean> {
-  const answerOf = (node: string, asks: number): Promise<unknown> =>
-    ask(system, node, 'knowsFinished', holder).catch((error) => {
-      const isCut = error instanceof ExitError && error.reason === NOCONNECTION;
-      return isCut && asks < MAX_ASKS && answerOf(node, asks + 1);
-    });
-  const nodes = peersOf(system).filter((node) => !system.globals?.isLost(node));
-  return (await Promise.all(nodes.map((node) => answerOf(node, 1)))).includes(true);
+/** @param relays - whether to ask the holder's node, if this one does not know */
+export async function knowsFinished(system: ProcessSystem, holder: Pid, relays: boolean): Promise<boolean> {
+  if (finished.get(system)?.has(keyOf(holder))) return true;
+  return relays && isAwaited(system, holder.node) && (await answerOf(system, holder.node, holder, false));
 }
+
+/**
+ * Asks all nodes, because any of them may have told this node that the holder's name is free. But the
+ * holder's node may be the only one that knows why. So if that node may live, and is no member now, it is
+ * asked all the same, both directly and through the others.
+ */
+export async function askIfFinished(system: ProcessSystem, holder: Pid): Promise<boolean> {
+  const nodes = new Set(peersOf(system).filter((node) => !system.globals?.isLost(node)));
+  const relays = !nodes.has(holder.node) && system.globals?.mayLive(holder.node) === true;
+  if (isAwaited(system, holder.node)) nodes.add(holder.node);
+  return (await Promise.all([...nodes].map((node) => answerOf(system, node, holder, relays)))).includes(true);
+}
+
+/** After a broken connection, it asks again for as long as a registration would wait for the node. */
+async function answerOf(system: ProcessSystem, node: string, holder: Pid, relays: boolean): Promise<boolean> {
+  do {
+    try {
+      return (await ask(system, node, 'knowsFinished', holder, relays)) === true;
+    } catch (error) {
+      if (!(error instanceof ExitError && error.reason === NOCONNECTION && isAwaited(system, node))) break;
+    }
+    await delay(system.clock, ASK_PAUSE_MS);
+  } while (isAwaited(system, node));
+  return false;
+}
+
+const isAwaited = (system: ProcessSystem, node: string): boolean =>
+  !system.stopping && system.globals?.isAwaited(node) === true;
 
 const peersOf = (system: ProcessSystem): string[] =>
   system.registry.global.members().filter((node) => !system.sink.isBeam?.(node));

@@ -174,7 +174,7 @@ function quickFunctions(view: NodeView) {
   };
 }
 
-export const beamishProcess = actor('beamish', (_self, view: NodeView) => ({
+export const beamishProcess = actor('beamish', (self, view: NodeView) => ({
   ...quickFunctions(view),
   // A draining node calls these two: see `process/named-in-drain.ts`.
   standsBy: (names: readonly GlobalName[]) => names.map((name) => standsBy(view.processes, name)),
@@ -182,5 +182,11 @@ export const beamishProcess = actor('beamish', (_self, view: NodeView) => ({
     holders.map(([name, holder]) => makeHeir(view.processes, name, holder)),
   // These two end the standbys of a child that has done its work: see `actor/standbys.ts`.
   endStandbys: (name: GlobalName, holders: readonly Pid[]) => endStandbysHere(view.processes, name, holders),
-  knowsFinished: (holder: Pid) => knowsFinished(view.processes, holder),
+  knowsFinished(holder: Pid, relays: boolean): void {
+    const answer = self.deferReply<boolean>();
+    knowsFinished(view.processes, holder, relays).then(
+      (isKnown) => answer.reply(isKnown),
+      (error) => answer.fail(error),
+    );
+  },
 }));

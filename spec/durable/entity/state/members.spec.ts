@@ -76,7 +76,7 @@ const WITHOUT_OUTPUT = {
   'it throws': 'onSave',
   'only a read shows its rows, and that has the gate of its caller': 'table',
   'it is not in the public types': `timeOf Symbol(beamish.asLimiter) global.isPresent global.unsynced global.server global.absence global.stop
-    global.awaitCluster global.close global.hasGivenUp global.isLost global.whenKnown global.whyStarting global.exports groups.actor groups.supervisor groups.scopes groups.seen groups.leaveAll groups.fail
+    global.awaitCluster global.close global.hasGivenUp global.isLost global.isAwaited global.mayLive global.whenKnown global.whyStarting global.exports groups.actor groups.supervisor groups.scopes groups.seen groups.leaveAll groups.fail
     groups.stop`,
 };
 

@@ -341,6 +341,17 @@ export class GlobalRegistry implements api.GlobalRegistry, GlobalResolver {
     return watch.isWatched(node) && !watch.mayLive(node);
   }
 
+  /** @internal */
+  isAwaited(node: string): boolean {
+    const { watch } = this.#o.net;
+    return watch.isAwaited(node) && !watch.hasParted(node);
+  }
+
+  /** @internal */
+  mayLive(node: string): boolean {
+    return this.#o.net.watch.mayLive(node);
+  }
+
   #whyJoining(): string | undefined {
     return this.#firstJoin && `this node is still starting, and ${this.#firstJoin.why}`;
   }
