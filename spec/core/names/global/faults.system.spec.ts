@@ -328,6 +328,18 @@ describe.each(['partition', 'partitionOneWay'] as const)('a lasting %s between t
     expect(a.isAlive(leader)).toBe(true);
   });
 
+  it.each(['b', 'c'] as const)('takes no name away if it begins as %s gets the name', async (other) => {
+    const nodes = await joinedCluster(3);
+    const { cluster, a, b, c } = nodes;
+    const lost: string[] = [];
+    for (const node of [a, b, c]) node.global.on('unregistered', () => lost.push(node.name));
+    nodes[other].global.on('registered', () => cluster[cut](a.name, nodes[other].name));
+    const pid = idle(a);
+    await cluster.run(a.global.register('x', pid, { timeout: Infinity }), { withinMs: 30_000 });
+    await cluster.advance(30_000);
+    expect([lost, [a, b, c].map((node) => node.global.whereis('x'))]).toEqual([[], [pid, pid, pid]]);
+  });
+
   it('leaves a lock with its holder, and frees it for the third when the function ends', async () => {
     const { cluster, a, b, c } = await joinedCluster(3);
     const { signal, result, leave } = await enter(cluster, a);

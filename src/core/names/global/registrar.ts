@@ -315,8 +315,10 @@ export class Registrar {
   }
 
   #sendRepair(lock: ClusterLock, { name, entry }: Repair, done: () => void): void {
-    const { table, actions, self } = this.#o;
-    if (table.get(name) !== entry) {
+    const { table, members, actions, self } = this.#o;
+    // The table also lacks the names of a lost node that other members still reach.
+    const isKept = entry === undefined && members.watched.whereis(name) !== undefined;
+    if (isKept || table.get(name) !== entry) {
       done();
       return;
     }
