@@ -115,7 +115,10 @@ export async function askIfFinished(system: ProcessSystem, holder: Pid): Promise
   return (await Promise.all([...nodes].map((node) => answerOf(system, node, holder, relays)))).includes(true);
 }
 
-/** After a broken connection, it asks again for as long as a registration would wait for the node. */
+/**
+ * After a broken connection, it asks again while a registration would wait for the node. A call's timeout
+ * counts as no, so that a silent node delays a failover by no more than that.
+ */
 async function answerOf(system: ProcessSystem, node: string, holder: Pid, relays: boolean): Promise<boolean> {
   do {
     try {

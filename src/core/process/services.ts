@@ -159,7 +159,7 @@ export interface GlobalResolver {
   whenKnown(name: GlobalName, listener: () => void): () => void;
   /** Whether names no longer wait for a silent node, although its connection may last. */
   isLost(node: string): boolean;
-  /** Whether a change of names waits for the node, also while its connection is being repaired. */
+  /** Whether a change of names waits for the node. False after `disconnect()`, which a call would undo. */
   isAwaited(node: string): boolean;
   /** Whether the node is awaited, or another node reaches it. */
   mayLive(node: string): boolean;
