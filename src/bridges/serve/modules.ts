@@ -4,6 +4,7 @@ import { readFileSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { createRequire } from 'node:module';
 import { isAbsolute, join, relative, resolve } from 'node:path';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { placeOf } from './errors.ts';
 import type { Pipe } from './pipe.ts';
@@ -63,6 +64,9 @@ export class Modules {
     if (this.#loading++ === 0) this.#pipe.send(To.LOADING, undefined, true);
     try {
       const exports = await importModule(url);
+      // A caller may have given up meanwhile. The pipe, which tells of that, is read between two turns.
+      await nextTurn();
+      await nextTurn();
       // If the module causes an uncaught error soon, Elixir ignores this.
       if (!this.#loaded.has(file))
         setTimeout(() => this.#pipe.send(To.LOADED, undefined, file), REPORT_MS).unref();

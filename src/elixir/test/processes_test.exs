@@ -207,6 +207,33 @@ defmodule Beamish.ProcessesTest do
       eventually(fn -> not alive?(os_pid) end)
     end
 
+    test "does not begin if its caller has given up while its module was loaded", context do
+      folder = temporary_file()
+      File.mkdir!(folder)
+      [started, release] = for name <- ["started", "release"], do: Path.join(folder, name)
+
+      File.write!(Path.join(folder, "slow.mjs"), """
+      import { existsSync, writeFileSync } from 'node:fs';
+      writeFileSync(new URL('started', import.meta.url), '');
+      while (!existsSync(new URL('release', import.meta.url)));
+      let calls = 0;
+      export const count = () => ++calls;
+      """)
+
+      pool = pool(context, path: folder)
+      count = fn timeout -> Beamish.call({"slow.mjs", :count}, [], name: pool, timeout: timeout) end
+
+      eventually(fn ->
+        assert {:error, %Error{reason: :timeout}} = count.(100)
+        File.exists?(started)
+      end)
+
+      # A worker answers the caller before it cancels the call.
+      for {worker, _, _} <- pool |> Beamish.Pool.get() |> elem(0), do: :sys.get_state(worker)
+      File.write!(release, "")
+      assert count.(60_000) == {:ok, 1}
+    end
+
     @tag :blocks
     test "that is slow, but ends before its time-out, does not end its process", context do
       pool = pool(context)
