@@ -31,7 +31,8 @@ const EXPORT =
 export class Modules {
   readonly #dir: string;
   readonly #functions = new Map<string, UserFunction>();
-  readonly #loaded = new Map<string, Exports>();
+  /** The calls that wait for a module share one promise, so that they begin in their order. */
+  readonly #loads = new Map<string, Promise<Exports>>();
   #loading = 0;
   readonly #pipe: Pipe;
 
@@ -57,9 +58,16 @@ export class Modules {
     return createRequire(join(this.#dir, 'index.js'))(name);
   }
 
-  async load(file: string): Promise<Exports> {
-    const known = this.#loaded.get(file);
-    if (known !== undefined) return known;
+  load(file: string): Promise<Exports> {
+    return this.#loads.getOrInsertComputed(file, () =>
+      this.#import(file).catch((error: unknown) => {
+        this.#loads.delete(file);
+        throw error;
+      }),
+    );
+  }
+
+  async #import(file: string): Promise<Exports> {
     const url = await this.#resolve(file);
     if (this.#loading++ === 0) this.#pipe.send(To.LOADING, undefined, true);
     try {
@@ -68,9 +76,7 @@ export class Modules {
       await nextTurn();
       await nextTurn();
       // If the module causes an uncaught error soon, Elixir ignores this.
-      if (!this.#loaded.has(file))
-        setTimeout(() => this.#pipe.send(To.LOADED, undefined, file), REPORT_MS).unref();
-      this.#loaded.set(file, exports);
+      setTimeout(() => this.#pipe.send(To.LOADED, undefined, file), REPORT_MS).unref();
       return exports;
     } finally {
       if (--this.#loading === 0) this.#pipe.send(To.LOADING, undefined, false);
