@@ -353,6 +353,18 @@ describe.each(['partition', 'partitionOneWay'] as const)('a lasting %s between t
   });
 });
 
+it('members agree after the end of a node whose reRegister() a cut has kept from one of them', async () => {
+  const { cluster, a, b, c, d, e } = await joinedCluster(5);
+  await cluster.run(register(d, 'x'));
+  await cluster.advance(1_000);
+  b.global.on('registered', () => cluster.partition(a.name, [b.name, d.name]));
+  a.global.reRegister('x', idle(a), { timeout: Infinity }).catch(() => {});
+  await cluster.advance(30_000);
+  cluster.crash(a.name);
+  await cluster.advance(30_000);
+  expect(new Set([b, c, d, e].map((node) => node.global.whereis('x'))).size).toBe(1);
+});
+
 it.each(variants([1, 2, 3, 4, 5, 6], 6))(
   'no name vanishes while 35 % of the packets are lost: seed %i',
   async (seed) => {

@@ -23,6 +23,8 @@ import type { Members } from './partitions.ts';
 
 /** `repair` waits for a random time, so that members that send the same name do so one after the other. */
 const REPAIR_DELAY_MS = [20, 200] as const;
+/** How often a postponed repair looks whether its name is still kept. */
+const KEPT_LOOK_MS = 1_000;
 const BATCH_SIZE = 256;
 /** The pause before this node asks again for a name whose holder it knows only from another member. */
 const ASK_AGAIN_MS = 250;
@@ -315,9 +317,9 @@ export class Registrar {
   }
 
   #sendRepair(lock: ClusterLock, { name, entry }: Repair, done: () => void): void {
-    const { table, members, actions, self } = this.#o;
-    // The table also lacks the names of a lost node that other members still reach.
-    const isKept = entry === undefined && members.watched.whereis(name) !== undefined;
+    const { table, actions, self } = this.#o;
+    const isKept = entry === undefined && this.#isKept(name);
+    if (isKept) this.#repairWhenDropped(name);
     if (isKept || table.get(name) !== entry) {
       done();
       return;
@@ -325,6 +327,18 @@ export class Registrar {
     const message = entry === undefined ? unregister(name) : register(name, entry.pid, entry.resolver);
     const others = [...this.#locked].filter((node) => node !== self);
     actions.call(lock.holder, others, message, done);
+  }
+
+  /** Whether the table lacks the name only because its node is lost, which other members may still reach. */
+  #isKept(name: unknown): boolean {
+    return this.#o.table.get(name) === undefined && this.#o.members.watched.whereis(name) !== undefined;
+  }
+
+  #repairWhenDropped(name: unknown): void {
+    this.#o.actions.startTimer(KEPT_LOOK_MS, () => {
+      if (this.#isKept(name)) this.#repairWhenDropped(name);
+      else if (this.#o.table.get(name) === undefined) this.repair(name, undefined);
+    });
   }
 
   #settle(request: number, outcome: Outcome): void {
