@@ -68,7 +68,7 @@ const FOUND: Readonly<Record<string, readonly number[]>> = {
   restartsKeepStates: [14, 23, 250_054_071],
   onlyDurableStatesShow: [1],
   tasksCompose: [7_057, 770_818_648, 549_663_878, 771_100],
-  denseNames: [816_001_983],
+  denseNames: [166_021, 816_001_983],
   denseEntities: [811_000_163, 811_000_588, 820_000_011, 330_486_165],
 };
 

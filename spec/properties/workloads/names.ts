@@ -35,7 +35,7 @@ interface Contender {
    *
    * - `none`: no other process has had the name at the same time.
    * - `begun`: another process has had it too.
-   * - `interrupted`: after that, a connection was lost while this process still had the name.
+   * - `interrupted`: after that, a connection was lost or fell silent while this process still had the name.
    */
   conflict: 'none' | 'begun' | 'interrupted';
   isAlive: boolean;
@@ -55,6 +55,7 @@ export class NameWorkload {
   readonly #random: SeededRandom;
   #wrong: string | undefined;
   #isOver = false;
+  #seenEvents = 0;
 
   constructor(random: SeededRandom) {
     this.#random = random;
@@ -70,9 +71,7 @@ export class NameWorkload {
       const rivals = this.#registered().filter((one) => one.name === name);
       if (rivals.length > 1) for (const one of rivals) if (one.conflict === 'none') one.conflict = 'begun';
     });
-    node.on('nodedown', () => {
-      for (const one of this.#registered()) if (one.conflict === 'begun') one.conflict = 'interrupted';
-    });
+    node.on('nodedown', () => this.#interrupt());
     for (const name of NAMES) this.#contend(node, name);
   }
 
@@ -83,7 +82,17 @@ export class NameWorkload {
     );
   }
 
-  readonly atMostOnce: Predicate = () => this.#wrong ?? true;
+  #interrupt(): void {
+    for (const one of this.#registered()) if (one.conflict === 'begun') one.conflict = 'interrupted';
+  }
+
+  readonly atMostOnce: Predicate = ({ timeline: { events } }) => {
+    // Names treat a silent node as lost, although its connection lasts. Only the log tells of that.
+    if (events.slice(this.#seenEvents).some(({ detail }) => detail.includes('registry: no answer from')))
+      this.#interrupt();
+    this.#seenEvents = events.length;
+    return this.#wrong ?? true;
+  };
 
   /**
    * From now on, processes register no names, and keep those that they have. Only one process with a name ends, so that `check` sees
