@@ -340,6 +340,20 @@ describe.each(['partition', 'partitionOneWay'] as const)('a lasting %s between t
     expect([lost, [a, b, c].map((node) => node.global.whereis('x'))]).toEqual([[], [pid, pid, pid]]);
   });
 
+  it.each(['a', 'c'] as const)('takes no such name away from its next holder on %s', async (host) => {
+    const nodes = await joinedCluster(3);
+    const { cluster, a, b, c } = nodes;
+    b.global.on('registered', () => cluster[cut](a.name, b.name));
+    await cluster.run(register(a, 'x'), { withinMs: 30_000 });
+    await cluster.advance(30_000);
+    await cluster.run(a.global.unregister('x'));
+    await cluster.until(() => b.global.whereis('x') === undefined, PROMPTLY);
+    const pid = idle(nodes[host]);
+    await cluster.run(a.global.register('x', pid));
+    await cluster.advance(30_000);
+    expect([a, b, c].map((node) => node.global.whereis('x'))).toEqual([pid, pid, pid]);
+  });
+
   it('leaves a lock with its holder, and frees it for the third when the function ends', async () => {
     const { cluster, a, b, c } = await joinedCluster(3);
     const { signal, result, leave } = await enter(cluster, a);

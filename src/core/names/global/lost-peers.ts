@@ -155,10 +155,19 @@ export class LostPeers {
     for (const node of [...watch.fading, ...watch.partedMajority]) this.#o.askWitnesses(node, []);
   }
 
+  missesLiveNode(): boolean {
+    return [...this.#watch.peers, ...this.#o.kept.nodes].some((node) => this.#isMissed(node));
+  }
+
+  /** Whether the node is neither back nor given up. */
+  #isMissed(node: string): boolean {
+    return !this.#o.machine.isSynced(node) && this.#watch.mayLive(node);
+  }
+
   /** Drops the kept names of the nodes that are back, or given up. */
   settleNames(): void {
-    const { kept, machine } = this.#o;
-    for (const node of kept.nodes) if (machine.isSynced(node) || !this.#watch.mayLive(node)) kept.drop(node);
+    const { kept } = this.#o;
+    for (const node of kept.nodes) if (!this.#isMissed(node)) kept.drop(node);
     this.#watch.joined();
   }
 

@@ -23,8 +23,8 @@ import type { Members } from './partitions.ts';
 
 /** `repair` waits for a random time, so that members that send the same name do so one after the other. */
 const REPAIR_DELAY_MS = [20, 200] as const;
-/** How often a postponed repair looks whether its name is still kept. */
-const KEPT_LOOK_MS = 1_000;
+/** How often a postponed repair looks whether the lost nodes are back or given up. */
+const LOOK_AGAIN_MS = 1_000;
 const BATCH_SIZE = 256;
 /** The pause before this node asks again for a name whose holder it knows only from another member. */
 const ASK_AGAIN_MS = 250;
@@ -317,10 +317,11 @@ export class Registrar {
   }
 
   #sendRepair(lock: ClusterLock, { name, entry }: Repair, done: () => void): void {
-    const { table, actions, self } = this.#o;
-    const isKept = entry === undefined && this.#isKept(name);
-    if (isKept) this.#repairWhenDropped(name);
-    if (isKept || table.get(name) !== entry) {
+    const { table, members, actions, self } = this.#o;
+    // A name that the table lacks may have got its holder from a lost node, which other members still reach.
+    const mustWait = entry === undefined && members.watched.missesLiveNode();
+    if (mustWait) this.#postponeDeletion(name);
+    if (mustWait || table.get(name) !== entry) {
       done();
       return;
     }
@@ -329,15 +330,12 @@ export class Registrar {
     actions.call(lock.holder, others, message, done);
   }
 
-  /** Whether the table lacks the name only because its node is lost, which other members may still reach. */
-  #isKept(name: unknown): boolean {
-    return this.#o.table.get(name) === undefined && this.#o.members.watched.whereis(name) !== undefined;
-  }
-
-  #repairWhenDropped(name: unknown): void {
-    this.#o.actions.startTimer(KEPT_LOOK_MS, () => {
-      if (this.#isKept(name)) this.#repairWhenDropped(name);
-      else if (this.#o.table.get(name) === undefined) this.repair(name, undefined);
+  #postponeDeletion(name: unknown): void {
+    const { table, members, actions } = this.#o;
+    actions.startTimer(LOOK_AGAIN_MS, () => {
+      if (table.get(name) !== undefined) return;
+      if (members.watched.missesLiveNode()) this.#postponeDeletion(name);
+      else this.repair(name, undefined);
     });
   }
 

@@ -164,6 +164,7 @@ class NameServer {
         isUnreached: (node) => watch.isUnreached(node),
         isCutOff: (node) => this.#lostPeers.isCutOff(node),
         isIncomplete: (node) => (node === self.node ? !watch.isWhole : watch.isIncomplete(node)),
+        missesLiveNode: () => this.#lostPeers.missesLiveNode(),
         beginWait: (nodes) => options.patience.begin(nodes),
         whereis: (name) => kept.whereis(name),
       },

@@ -12,6 +12,8 @@ export interface Watched {
   isCutOff(node: string): boolean;
   /** Whether the node, which may be this one, can lack names that other members have. */
   isIncomplete(node: string): boolean;
+  /** Whether a node that this one has lost may still run, and change names on other members. */
+  missesLiveNode(): boolean;
   beginWait(nodes: readonly string[]): Wait | undefined;
   /** Also finds the names of lost nodes: see `kept-names.ts`. */
   whereis(name: unknown): Pid | undefined;
@@ -28,6 +30,7 @@ export const NOBODY_WATCHED: Watched = {
   isUnreached: no,
   isCutOff: no,
   isIncomplete: no,
+  missesLiveNode: no,
   beginWait: () => undefined,
   whereis: () => undefined,
 };
