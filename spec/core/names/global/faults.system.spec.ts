@@ -367,6 +367,19 @@ describe.each(['partition', 'partitionOneWay'] as const)('a lasting %s between t
   });
 });
 
+it('members that have lost each other pass an unregister() on to one that its sender has lost', async () => {
+  const { cluster, a, b, c, d } = await joinedCluster(4);
+  await cluster.run(register(c, 'x'));
+  cluster.partition(a.name, b.name);
+  cluster.partition(c.name, d.name);
+  await cluster.advance(30_000);
+  await cluster.run(a.global.unregister('x'), PROMPTLY);
+  await cluster.advance(5_000);
+  cluster.heal();
+  await cluster.until(all(joined, namesAgree), { withinMs: 60_000 });
+  expect(a.global.whereis('x')).toBeUndefined();
+});
+
 it('members agree after the end of a node whose reRegister() a cut has kept from one of them', async () => {
   const { cluster, a, b, c, d, e } = await joinedCluster(5);
   await cluster.run(register(d, 'x'));

@@ -51,6 +51,7 @@ export type Change =
 
 interface Repair {
   readonly kind: 'repair';
+  readonly isPassedOn: boolean;
   readonly name: unknown;
   readonly entry: NameEntry | undefined;
 }
@@ -135,12 +136,14 @@ export class Registrar {
   /**
    * Sends a name to all members again, because the process that changed it ended before all members had the
    * change. Nothing is sent if the name has changed again meanwhile.
+   *
+   * @param isPassedOn - whether this node has just got the change from a member that has lost another one
    */
-  repair(name: unknown, entry: NameEntry | undefined): void {
+  repair(name: unknown, entry: NameEntry | undefined, isPassedOn = false): void {
     if (this.#o.members.known.size === 0) return;
     // After the delay, this node also knows which other members are lost.
     this.#o.actions.startTimer(this.#o.random.between(...REPAIR_DELAY_MS), () => {
-      this.#waiting.push({ request: 0, change: { kind: 'repair', name, entry } });
+      this.#waiting.push({ request: 0, change: { kind: 'repair', name, entry, isPassedOn } });
       this.#next();
     });
   }
@@ -316,10 +319,10 @@ export class Registrar {
     });
   }
 
-  #sendRepair(lock: ClusterLock, { name, entry }: Repair, done: () => void): void {
+  #sendRepair(lock: ClusterLock, { name, entry, isPassedOn }: Repair, done: () => void): void {
     const { table, members, actions, self } = this.#o;
     // A name that the table lacks may have got its holder from a lost node, which other members still reach.
-    const mustWait = entry === undefined && members.watched.missesLiveNode();
+    const mustWait = entry === undefined && !isPassedOn && members.watched.missesLiveNode();
     if (mustWait) this.#postponeDeletion(name);
     if (mustWait || table.get(name) !== entry) {
       done();

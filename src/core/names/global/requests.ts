@@ -138,7 +138,7 @@ export class Requests {
     const entry = this.#o.table.get(name);
     const isOfOthers = [holder, entry?.pid].some((pid) => pid !== undefined && pid.node !== from.node);
     if (entry?.pid !== holder && isOfOthers && from.node !== this.#o.members.self)
-      if (this.#o.members.watched.isIncomplete(from.node)) this.#o.registrar.repair(name, entry);
+      if (this.#o.members.watched.isIncomplete(from.node)) this.#o.registrar.repair(name, entry, true);
   }
 
   /**
