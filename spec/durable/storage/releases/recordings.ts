@@ -38,7 +38,7 @@ export const RELEASES: readonly Release[] = [
     options: { compatibleWith: '0.3' },
     hasNamedKeys: true,
   },
-  { name: '0.4.0', commit: '61fb0100', format: 8, hasNamedKeys: true },
+  { name: '0.4.0', commit: '79a5b63e', format: 8, hasNamedKeys: true },
 ];
 
 const FIRST_FORMATS: Record<Backend, number> = { files: 1, sqlite: 1, postgres: 3, local: 6 };
