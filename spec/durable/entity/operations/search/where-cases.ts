@@ -78,9 +78,10 @@ export const log: string[] = [];
 
 /** Starts a node without peers. */
 export async function startWith(storage: Storage, ...entities: AnyEntity[]): Promise<Node> {
-  // A timer logs the moves of shards, seconds after the start, so that line can follow any other.
+  // Two lines depend on the time that has passed, and can follow any other: the moves of shards, and the end
+  // of an indexing that took a second or more.
   const write = (record: LogRecord) =>
-    void (/ moved from /.test(record.message) || log.push(textOfLine(record)));
+    void (/ moved from | are indexed, after /.test(record.message) || log.push(textOfLine(record)));
   const env = { ...platformEnv(), log: { write } };
   const node = await startNode({ entities, storage, epmd: { mode: 'off' }, env });
   onTestFinished(() => node.stop());
